@@ -124,6 +124,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         rate: args.rate,
         // The spec is explicit about encryption.
         guards_encryption: false,
+        is_service: false,
         attachments: secrets.as_ref().map_or_default(|watch| watch.secrets.clone()),
         // Never cancelled: the scheduler drops the future of a backup that it aborts.
         stop: CancellationToken::new(),

@@ -57,6 +57,8 @@ pub(crate) struct EtcdBackup {
     pub rate: Option<Rate>,
     /// Whether to refuse an unencrypted backup after an encrypted one.
     pub guards_encryption: bool,
+    /// Whether this is `serve --standalone`, whose default retention deletes only its own backups.
+    pub is_service: bool,
     /// The small files, such as Secrets, that are stored beside each snapshot.
     pub attachments: Attachments,
     /// Aborts a running upload and removes what was stored of it.
@@ -261,6 +263,7 @@ impl EtcdBackup {
             lock_until,
             spec: self.cluster_info.read().await.spec,
         });
+        manifest.by_service = self.is_service.then_some(true).into();
         manifest::count_keys(&mut manifest, source).await;
         let (log_position, before) =
             tokio::join!(manifest::log_position(&*store, archive, &manifest), listing.finish());

@@ -78,7 +78,8 @@ fn kept_by(policy: &retention::Policy) -> String {
     let periodic = periods
         .into_iter()
         .filter_map(|(period, count)| Some(format!("one backup per {period} (up to {})", count?)));
-    newest.into_iter().chain(periodic).collect::<Vec<_>>().join(", and ")
+    let others = policy.spares_others.then(|| "all that this service has not taken".to_owned());
+    newest.into_iter().chain(periodic).chain(others).collect::<Vec<_>>().join(", and ")
 }
 
 impl Settings {

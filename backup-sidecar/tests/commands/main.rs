@@ -52,6 +52,7 @@ mod pruning;
 mod put_back;
 mod put_back_guards;
 mod quiet;
+mod restored_histories;
 mod samples;
 mod source;
 mod succession;

@@ -2,6 +2,7 @@
 
 mod failures;
 mod newcomers;
+mod policy;
 mod process;
 mod proof;
 mod restarts;

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | What is stored? | `items`, `catalog`, `backup`, `backup_order`, `damage` |
 //! | What can be restored? | `restorable`, `range`, `histories` |
-//! | What must be kept? | `retention`, `log_needs`, `superseded` |
+//! | What must be kept? | `retention`, `log_needs`, `superseded`, `restored` |
 //! | Does a store hold later data than a restore would use? | `later_data` |
 //! | In which backup have most keys vanished? | `key_drops` |
 //! | Which Cluster of a name has all the data? | `ancestry`, `other_data` |
@@ -28,6 +28,7 @@ pub(crate) mod origin;
 pub(crate) mod other_data;
 pub(crate) mod range;
 mod restorable;
+mod restored;
 mod retention;
 pub(crate) mod succession;
 mod superseded;

@@ -78,6 +78,7 @@ pub(crate) fn manifest(revision: u64, started: &str) -> Manifest {
         ancestry: Field::default(),
         attachments: Field::default(),
         auth_revision: Field::default(),
+        by_service: Field::default(),
         encryption: Field::default(),
         file: Field::default(),
         fingerprints: Field::default(),

@@ -201,6 +201,7 @@ fn describe(raw: &[u8], stored: &[u8], version: &str, attempt: &Attempt) -> Mani
         ancestry: Field::default(),
         attachments: Field::default(),
         auth_revision: Field::default(),
+        by_service: Field::default(),
         encryption: Field::default(),
         file: Field::default(),
         fingerprints: Field::default(),

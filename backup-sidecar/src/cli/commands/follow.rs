@@ -197,6 +197,7 @@ async fn write(
             lock: settings.lock,
             rate: flags.rate,
             guards_encryption: false,
+            is_service: false,
             attachments: flags.attachments.clone(),
             stop: CancellationToken::new(),
         },

@@ -110,6 +110,7 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
         lock,
         rate,
         guards_encryption,
+        is_service: false,
         attachments: args.attach.checked(&opened.store.keys())?,
         stop: stop.clone(),
     };

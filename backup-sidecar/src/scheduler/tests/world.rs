@@ -204,6 +204,7 @@ pub(crate) fn manifest(
         ancestry: Field::default(),
         attachments: Field::default(),
         auth_revision: Field::default(),
+        by_service: Field::default(),
         encryption: Field::default(),
         file: Field::default(),
         fingerprints: Field::default(),

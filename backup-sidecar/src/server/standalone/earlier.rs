@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use archive::base::key::Key;
 use archive::deleting::{log::Expired, retention::Policy};
-use archive::formats::{layout::ArchivePath, log::Step};
+use archive::formats::{layout::ArchivePath, lineage::Lineage, log::Step};
 use archive::listing::{inventory::Usability, log};
 use archive::stores::Store;
 use archive::{Error, Result};
@@ -61,8 +61,8 @@ pub(super) fn last_write(inventory: &Inventory, archive: &ArchivePath) -> Option
 pub(super) struct RetiredArchives {
     /// When each archive was retired, by the clock of the first store.
     retired_at: BTreeMap<ArchivePath, Timestamp>,
-    /// The retired archives that may expire in either store. This requires that the first store has a backup of that
-    /// archive and a readable one of the current archive, because `unsettled` is derived from those backups.
+    /// The retired archives that may expire in either store. `unsettled` is derived from the first store, so that must
+    /// have a readable backup of the current archive, and one of the retired archive unless that is settled.
     expirable: BTreeSet<ArchivePath>,
     /// The earlier etcds whose data the present etcd may lack. Each keeps its last backup and the log after it.
     unsettled: Vec<Unsettled>,
@@ -90,7 +90,8 @@ impl RetiredArchives {
         // whatever the policy, so the default one will do.
         let concurrent = inventory.decide(&Rules::new(Policy::default(), now)).concurrent;
         let retirement_of = |archive: &ArchivePath| {
-            let last = last_write(inventory, archive)?;
+            // The copy may keep backups of an archive whose last one has expired here.
+            let last = last_write(inventory, archive).or(marked.get(archive).copied())?;
             let others = marked.iter().filter(|(other, _)| **other != archive);
             others.map(|(_, time)| *time).filter(|time| *time >= last).min()
         };
@@ -101,7 +102,11 @@ impl RetiredArchives {
         let retired_at: BTreeMap<_, _> =
             earlier.filter_map(|it| Some(((*it).clone(), retirement_of(it)?))).collect();
         let has_backup = |archive: &ArchivePath| inventory.backups_of(archive).next().is_some();
-        let expirable = retired_at.keys().filter(|it| last_backup.is_some() && has_backup(it));
+        let lineage = last_backup.map(|backup| inventory.lineage(backup));
+        let expirable = retired_at.keys().filter(|archive| {
+            let is_settled = |it: &Lineage| it.unsettled().all(|it| it.uid != archive.uid());
+            lineage.as_ref().is_some_and(|it| has_backup(archive) || is_settled(it))
+        });
         let expirable = expirable.cloned().collect();
         Ok(Self { retired_at, expirable, unsettled, keep: keep.unwrap_or(DAY).max(SHORTEST_KEEP) })
     }
@@ -154,7 +159,7 @@ impl RetiredArchives {
     }
 
     /// Returns the expired logs, and retention's decision on those backups that may be deleted by now. The policy
-    /// counts the backups of all archives together, as in `prune`, and keeps the last one of each.
+    /// counts the backups of all archives together, as in `prune`.
     fn expired(
         &self,
         inventory: &Inventory,

@@ -78,8 +78,15 @@ impl Options {
             provenance: None,
         };
         let is_read_only = false;
-        let settings =
+        let mut settings =
             Settings::check(config, is_read_only).map_err(|all| Usage(all.join("\n")))?;
+        if self.policy.max_backups.is_none() && self.policy.retention.is_none() {
+            settings.retention.keep_daily = Some(14);
+            settings.retention.spares_others = true;
+            if self.policy.copy.as_ref().is_none_or(|copy| copy.retention.is_none()) {
+                settings.copy_retention = settings.retention;
+            }
+        }
         let protection =
             Protection::new(self.keys.clone(), self.copy_to.as_ref(), is_read_only, &settings)?;
         Ok((settings, protection))

@@ -1,5 +1,5 @@
 //! Reads the file of `--policy`: the schedule, retention and change log of `serve --standalone`, in JSON or YAML. The
-//! fields are those of a Cluster's `spec.backup`.
+//! fields are those of a Cluster's `spec.backup`, and each one that the file omits keeps its default.
 
 use std::path::Path;
 
@@ -13,13 +13,10 @@ use serde_json::Value;
 
 use crate::error::Usage;
 
-/// The policy without `--policy`. The change log uploads an object per `maxLoss`, which is long here because a control
-/// plane writes constantly, and stores charge for each upload.
-const DEFAULT: &str = r#"{
-    "backupIntervalInSecond": 21600,
-    "retention": {"keepDaily": 14},
-    "changeLog": {"maxLoss": "10s", "keep": "24h"}
-}"#;
+/// The seconds between backups, unless the file has an interval or a schedule.
+const INTERVAL: i64 = 6 * 3600;
+/// Longer than for a Cluster, because a control plane writes constantly, and stores charge for each upload.
+const MAX_LOSS: &str = "10s";
 
 /// The largest `maxLoss`, as in the CRD.
 const LONGEST_LOSS: SignedDuration = SignedDuration::from_mins(10);
@@ -54,12 +51,12 @@ impl ChangeLogFields {
                 "changeLog with enabled: false takes no other fields; remove maxLoss and keep";
             return self.max_loss.or(self.keep).map_or(Ok(None), |_| Err(problem.to_owned()));
         }
-        let max_loss = self.max_loss.map(|text| duration("maxLoss", &text)).transpose()?;
-        if max_loss.is_some_and(|it| it.get() > LONGEST_LOSS) {
+        let max_loss = duration("maxLoss", self.max_loss.as_deref().unwrap_or(MAX_LOSS))?;
+        if max_loss.get() > LONGEST_LOSS {
             return Err("changeLog.maxLoss must be 10m or less, such as 10s".to_owned());
         }
         let keep = self.keep.map(|text| duration("keep", &text)).transpose()?;
-        Ok(Some(ChangeLog { enabled: self.enabled, max_loss, keep }))
+        Ok(Some(ChangeLog { enabled: self.enabled, max_loss: Some(max_loss), keep }))
     }
 }
 
@@ -78,9 +75,9 @@ struct CopyFields {
     retention: Option<Retention>,
 }
 
-/// The policy in this file, or the default one.
+/// The policy in this file, or the default one. [`super::Options`] adds the default retention.
 pub(crate) fn read(file: Option<&Path>) -> Result<BackupPolicy, Usage> {
-    let Some(file) = file else { return parse(DEFAULT).map_err(Usage) };
+    let Some(file) = file else { return parse("{}").map_err(Usage) };
     let text =
         TextFile::read(file).and_then(TextFile::into_text_lossy).map_err(|error| error.to_string());
     text.and_then(|text| parse(&text))
@@ -99,17 +96,19 @@ fn parse(text: &str) -> Result<BackupPolicy, String> {
     if let Some(field) = unknown_field(&written, &serde_json::to_value(&policy).map_err(invalid)?) {
         return Err(format!("unknown field {field}; correct or remove it"));
     }
+    let written = |rules: Option<Retention>| rules.filter(|it| *it != Retention::default());
     let copy = policy
         .copy
-        .map(|of_copy| CopyPolicy { retention: of_copy.retention, ..CopyPolicy::default() });
+        .map(|it| CopyPolicy { retention: written(it.retention), ..CopyPolicy::default() });
+    let interval = policy.backup_interval_in_second.filter(|seconds| *seconds != 0);
     Ok(BackupPolicy {
+        backup_interval_in_second: interval.or(policy.schedule.is_none().then_some(INTERVAL)),
         schedule: policy.schedule,
         time_zone: policy.time_zone,
-        backup_interval_in_second: policy.backup_interval_in_second,
         max_backups: policy.max_backups,
-        retention: policy.retention,
+        retention: written(policy.retention),
         hold_before_key_drop: policy.hold_before_key_drop,
-        change_log: policy.change_log.map_or(Ok(None), ChangeLogFields::checked)?,
+        change_log: policy.change_log.unwrap_or_default().checked()?,
         copy,
         ..BackupPolicy::default()
     })
@@ -166,25 +165,45 @@ mod tests {
 
     #[test]
     fn fields_mean_the_same_as_in_a_cluster() {
-        let text = r#"{"schedule": "@daily", "timeZone": "UTC", "maxBackups": 3, "changeLog": {},
-            "holdBeforeKeyDrop": false,
+        let text = r#"{"schedule": "@daily", "timeZone": "UTC", "maxBackups": 3,
+            "changeLog": {"maxLoss": "1s"}, "holdBeforeKeyDrop": false,
             "retention": {"keepDaily": 7, "keepLast": null}, "copy": {"retention": {"keepWeekly": 4}}}"#;
         assert_eq!(parse(text).unwrap(), serde_json::from_str::<BackupPolicy>(text).unwrap());
-        assert_eq!(read(None).unwrap(), serde_json::from_str::<BackupPolicy>(DEFAULT).unwrap());
         assert_eq!(parse("changeLog: {enabled: false}").unwrap().change_log, None);
     }
 
     #[test]
+    fn an_omitted_field_keeps_its_default() {
+        let default = r#"{"backupIntervalInSecond": 21600, "changeLog": {"maxLoss": "10s"}}"#;
+        assert_eq!(read(None).unwrap(), serde_json::from_str(default).unwrap());
+        for (text, expected) in [
+            ("backupIntervalInSecond: 60", default.replace("21600", "60")),
+            ("backupIntervalInSecond: 0", default.to_owned()),
+            ("{changeLog: {}, retention: {}}", default.to_owned()),
+            ("changeLog: {keep: 2d}", default.replace("}}", r#", "keep": "48h"}}"#)),
+            ("maxBackups: 3", default.replace("}}", r#"}, "maxBackups": 3}"#)),
+            (
+                "schedule: '@daily'",
+                r#"{"schedule": "@daily", "changeLog": {"maxLoss": "10s"}}"#.into(),
+            ),
+        ] {
+            assert_eq!(parse(text).unwrap(), serde_json::from_str(&expected).unwrap(), "{text}");
+        }
+    }
+
+    #[test]
     fn yaml_days_and_the_encodings_of_windows_mean_the_same() {
+        let json = r#"{"backupIntervalInSecond": 21600, "retention": {"keepDaily": 14},
+            "changeLog": {"maxLoss": "10s", "keep": "24h"}}"#;
         let yaml = "backupIntervalInSecond: 21600\r\nretention:\r\n  keepDaily: 14 # two weeks\r\n\
                     changeLog: {maxLoss: 10s, keep: 1d}\r\n";
         let file = tempfile::NamedTempFile::new().unwrap();
-        for text in [DEFAULT, yaml] {
+        for text in [json, yaml] {
             let marked = format!("\u{FEFF}{text}");
             let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
             for bytes in [text.as_bytes(), marked.as_bytes(), &utf16] {
                 std::fs::write(&file, bytes).unwrap();
-                assert_eq!(read(Some(file.path())).unwrap(), read(None).unwrap());
+                assert_eq!(read(Some(file.path())).unwrap(), serde_json::from_str(json).unwrap());
             }
         }
     }

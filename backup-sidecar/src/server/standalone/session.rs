@@ -222,6 +222,7 @@ fn etcd_backup(
         lock: options.store.parse::<StoreUrl>()?.lock(),
         rate: options.rate,
         guards_encryption: options.guards_encryption,
+        is_service: true,
         attachments: options.attachments.clone(),
         // Never cancelled: the scheduler drops the future of a backup that it aborts.
         stop: CancellationToken::new(),

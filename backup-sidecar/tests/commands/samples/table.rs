@@ -109,7 +109,7 @@ samples! {
     },
     // Its etcd requires a password, which was not recorded.
     #[cfg(false)]
-    release_28d06b8e: Sample { folder: "28d06b8e", ..RESTORED },
+    release_28d06b8e: Sample { folder: "28d06b8e", after_prune: "1000000002", ..RESTORED },
     release_23fa460c_serve: Sample { folder: "23fa460c-serve", ..SERVE },
     release_23fa460c_standalone: Sample { folder: "23fa460c-standalone", ..STANDALONE },
     eb67677e_first: Sample {

@@ -226,7 +226,8 @@ async fn a_missing_login_names_the_value_of_the_chart() {
 #[ignore = "needs etcd"]
 async fn the_policy_and_each_deleted_backup_are_logged() {
     let scene = Scene::new().await;
-    let policy = r#"{"backupIntervalInSecond": 1, "retention": {"keepDaily": 1}}"#;
+    let policy =
+        "{backupIntervalInSecond: 1, retention: {keepDaily: 1}, changeLog: {enabled: false}}";
     let running = Standalone::start(&scene, policy, &[]).await;
     running.process.says("the policy keeps one backup per day (up to 1)").await;
     scene.put("later").await;

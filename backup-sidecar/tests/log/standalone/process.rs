@@ -12,7 +12,7 @@ use crate::{
 };
 
 pub const WITH_LOG: &str = r#"{"maxBackups": 1, "changeLog": {"maxLoss": "200ms"}}"#;
-pub const WITHOUT_LOG: &str = "{}";
+pub const WITHOUT_LOG: &str = r#"{"changeLog": {"enabled": false}}"#;
 
 /// Gives each process its own files.
 static STARTS: AtomicU32 = AtomicU32::new(0);

@@ -153,7 +153,7 @@ async fn a_restore_between_the_newest_backup_and_the_end_of_the_log_is_another_h
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn only_the_archives_that_it_has_left_expire_and_each_keeps_its_last_backup() {
+async fn only_the_archives_that_it_has_left_expire() {
     // Nothing here reads a backup, which would keep it for a day.
     let mut scene = with_undone_writes().await;
     let copy = Archive::in_a_folder();
@@ -190,12 +190,11 @@ async fn only_the_archives_that_it_has_left_expire_and_each_keeps_its_last_backu
     scene.archive.age(25);
     let running = Standalone::start(&scene, WITH_LOG, &flags).await;
     for store in [&scene.archive, &copy] {
-        until("only the last backup is left", async || {
+        until("the history that was restored has expired", async || {
             let count = |part| files(store, &left, part).len();
-            (count("manifest-") == 1 && count("/log/") == 0).then_some(())
+            (count("manifest-") == 0 && count("/log/") == 0).then_some(())
         })
         .await;
-        assert_eq!(files(store, &left, &name).len(), 1);
     }
     running.stop().await;
     assert_eq!(files(&scene.archive, &followed, ""), of_follow);

@@ -8,7 +8,7 @@ use api::sidecar_protocol::StoredBackup;
 use archive::Error;
 use archive::base::key::Key;
 use archive::choosing::timeline::Snapshot;
-use archive::deleting::{log::Base, retention::Candidate};
+use archive::deleting::log::Base;
 use archive::formats::attachments::Attached;
 use archive::formats::layout::{ArchivePath, BackupId};
 use archive::formats::lineage::Lineage;
@@ -49,6 +49,8 @@ pub struct Backup {
     pub(crate) locked_until: Option<Timestamp>,
     /// The number of keys, if its manifest was read from a store and has it.
     pub(crate) live_keys: Option<u64>,
+    /// Whether its manifest says that `serve --standalone` took it.
+    pub(crate) is_by_service: bool,
     /// Why the manifest cannot be read. `None` if it was read.
     unreadable: Option<Usability>,
     has_wrong_mac: bool,
@@ -101,6 +103,7 @@ impl Backup {
             auth_revision: manifest.auth_revision.valid().copied(),
             locked_until: manifest.locked_until,
             live_keys: manifest.counts.live_keys,
+            is_by_service: manifest.by_service.valid() == Some(&true),
             unreadable: None,
             has_wrong_mac: false,
             snapshot: Some(manifest.into()),
@@ -136,6 +139,7 @@ impl Backup {
             auth_revision: None,
             locked_until: None,
             live_keys: None,
+            is_by_service: false,
             unreadable,
             has_wrong_mac: error.is_not_authentic(),
             snapshot: None,
@@ -176,6 +180,7 @@ impl Backup {
             auth_revision: None,
             locked_until: None,
             live_keys: None,
+            is_by_service: false,
             unreadable,
             has_wrong_mac: false,
             snapshot,
@@ -236,13 +241,6 @@ impl Backup {
     /// a backup from that list, this is false only in the state `Unread`.
     pub fn has_manifest(&self) -> bool {
         self.snapshot.is_some()
-    }
-
-    /// The backup as retention judges it. An unreadable one counts as damaged, so that it does not take the place of a
-    /// good one among those that are kept. [`Inventory::decide`](crate::Inventory::decide) still keeps it if it may
-    /// have the latest data, or if the change log may need it.
-    pub fn candidate(&self) -> Candidate {
-        Candidate { id: self.id, is_damaged: !self.is_good(), locked_until: self.locked_until }
     }
 
     /// Describes the backup as a point from which the change log can be replayed.

@@ -64,21 +64,23 @@ impl Rules {
         }
     }
 
-    /// The backup as the policy judges it, with the lock that [`Self::locks`] gives it.
-    fn candidate(&self, backup: &Backup) -> Candidate {
+    /// The backup as the policy judges it, with the lock that [`Self::locks`] gives it. An unreadable one counts as
+    /// damaged, so that it does not take the place of a good one.
+    fn candidate(&self, backup: &Backup, has_successor: bool) -> Candidate {
         let locked_until = match self.locks {
             LockRule::Manifest => backup.locked_until,
             LockRule::After(period) => {
                 period.and_then(|period| backup.id.start().checked_add(period).ok())
             }
         };
-        Candidate { locked_until, ..backup.candidate() }
+        Candidate { id: backup.id, is_damaged: !backup.is_good(), has_successor, locked_until }
     }
 
-    /// Whether the caller may delete only the backups that it has requested, and this is not one of them.
+    /// Whether the caller may delete only its own backups, and this is not one of them.
     fn is_foreign(&self, backup: &Backup) -> bool {
         let request = backup.stored.request.as_deref().unwrap_or_default();
         self.own_requests.is_some_and(|prefix| !request.starts_with(prefix))
+            || self.policy.spares_others && !backup.is_by_service
     }
 }
 
@@ -107,7 +109,7 @@ impl Decision {
 impl Inventory {
     /// Judges all backups, which must belong to one cluster name. Besides those that the policy keeps, these stay:
     /// pinned and held ones, those that a change log may need, unreadable ones that no usable backup supersedes, the last of
-    /// each history that the user has yet to choose between, and those that `own_requests` excludes.
+    /// each history that the user has yet to choose between, and those of other processes if the rules spare them.
     pub fn decide(&self, rules: &Rules) -> Decision {
         let concurrent = self.concurrent();
         // Backups in an unreadable folder might show that the archives are concurrent, so each archive is then judged
@@ -191,11 +193,15 @@ impl Inventory {
         let backups = &self.catalog.backups;
         let listed: Vec<_> = backups.iter().filter_map(|backup| backup.listed.clone()).collect();
         let pinned = &retention::pinned(&listed, rules.store_time) | &rules.pinned;
+        let restored = &self.restored_archives() - separate;
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for backup in backups {
             // The shared group has the key `None`.
             let group = groups.entry(separate.get(&backup.archive)).or_default();
-            group.push((&backup.archive, rules.candidate(backup)));
+            group.push((
+                &backup.archive,
+                rules.candidate(backup, restored.contains(&backup.archive)),
+            ));
         }
         // This only affects the wording: the newest backup of any other archive is called "the newest of its UID".
         let newest_archive = backups.first().map(|backup| &backup.archive);

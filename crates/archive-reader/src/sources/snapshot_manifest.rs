@@ -58,6 +58,7 @@ pub fn describe(
         ancestry: Field::default(),
         attachments: Field::default(),
         auth_revision: Field::default(),
+        by_service: Field::default(),
         encryption: Field::default(),
         file: Field::default(),
         fingerprints: Field::default(),

@@ -6,7 +6,7 @@
 //! what a change log needs, and what cannot be read.
 //!
 //! After a restore the cluster has another archive. So all archives with one name may be judged together: the rules
-//! count over all of them, but the newest backup of each archive is kept, because it may belong to another cluster.
+//! count over all of them. The newest backup of each is kept, unless the archive was restored into a later one.
 //!
 //! The time of a backup is the start in its ID, which stays the same if an archive is copied. A time in the future
 //! comes from a clock that was ahead: such backups count as the oldest, so that they do not push out others.
@@ -45,6 +45,8 @@ pub struct Policy {
     pub skips_hold: bool,
     /// Whether the user has written no rule. Requested backups are then held, and older ones give way on a volume.
     pub is_default: bool,
+    /// Whether only the backups that `serve --standalone` has taken may be deleted.
+    pub spares_others: bool,
 }
 
 /// The facts about a backup that retention needs.
@@ -54,6 +56,8 @@ pub struct Candidate {
     pub id: BackupId,
     /// Whether the backup is known to be damaged, see [`Listed::flaw`]. A damaged backup does not displace a good one.
     pub is_damaged: bool,
+    /// Whether its archive was restored into a later one, so that it is not the last copy of its data.
+    pub has_successor: bool,
     /// The end of the lock in its manifest. Other locks are noticed when the deletion fails.
     pub locked_until: Option<Timestamp>,
 }
@@ -171,7 +175,8 @@ fn newest_of_each<'a, A: Copy + Ord>(
     good: &'a [(A, Candidate)],
     newest: Option<A>,
 ) -> Vec<(&'a (A, Candidate), String)> {
-    let archives: BTreeSet<A> = all.iter().map(|(archive, _)| *archive).collect();
+    let archives: BTreeSet<A> =
+        all.iter().filter(|(_, one)| !one.has_successor).map(|(archive, _)| *archive).collect();
     let mut found = BTreeMap::new();
     for archive in archives {
         let own = |list: &'a [(A, Candidate)]| list.iter().filter(move |(of, _)| *of == archive);

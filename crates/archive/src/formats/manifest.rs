@@ -105,6 +105,9 @@ pub struct Manifest {
     /// The revision of the users and roles. Absent without authentication, for an import, and in older backups.
     #[serde(default, skip_serializing_if = "Field::is_absent")]
     pub auth_revision: Field<u64>,
+    /// True if `serve --standalone` took the backup. Absent in older backups.
+    #[serde(default, skip_serializing_if = "Field::is_absent")]
+    pub by_service: Field<bool>,
     /// The keys. Absent if the backup is not encrypted.
     #[serde(default, skip_serializing_if = "Field::is_absent")]
     pub encryption: Field<Encryption>,

@@ -2,7 +2,9 @@
 {{- $labels := include "etcd-backup.labels" (list $s "backup" nil) }}
 
 {{- $policy := dict "schedule" $s.schedule "timeZone" $s.timeZone "retention" (include "etcd-backup.rules" $s.retention | fromJson) }}
-{{- if $s.changeLog.enabled }}{{ $_ := set $policy "changeLog" (omit $s.changeLog "enabled") }}{{ end }}
+{{- /* Only the service's own default spares the backups that others have taken. */}}
+{{- if eq (toJson $policy.retention) `{"keepDaily":14}` }}{{ $_ := unset $policy "retention" }}{{ end }}
+{{- $_ := set $policy "changeLog" ($s.changeLog.enabled | ternary (omit $s.changeLog "enabled") (dict "enabled" false)) }}
 {{- with $s.copy.retention }}{{ $_ := set $policy "copy" (dict "retention" (include "etcd-backup.rules" . | fromJson)) }}{{ end }}
 
 {{- $required := list }}

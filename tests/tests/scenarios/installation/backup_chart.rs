@@ -183,8 +183,7 @@ async fn flags_and_the_capability_appear_only_with_their_values() -> Result<()> 
 async fn the_policy_follows_the_values() -> Result<()> {
     let objects = render(&json!({})).await?;
     let expected = json!({
-        "schedule": "0 */6 * * *", "timeZone": "UTC", "retention": {"keepDaily": 14},
-        "changeLog": {"maxLoss": "10s", "keep": "24h"},
+        "schedule": "0 */6 * * *", "timeZone": "UTC", "changeLog": {"maxLoss": "10s", "keep": "24h"},
     });
     assert_eq!(policy(&objects)?, expected);
     let image = format!("quay.io/coreos/etcd:v{}", api::names::image::DEFAULT_VERSION);
@@ -199,7 +198,7 @@ async fn the_policy_follows_the_values() -> Result<()> {
     let objects = render(&own).await?;
     let expected = json!({
         "schedule": "@daily", "timeZone": "UTC", "retention": {"keepLast": 2_000_000},
-        "copy": {"retention": {"keepMonthly": 12}},
+        "changeLog": {"enabled": false}, "copy": {"retention": {"keepMonthly": 12}},
     });
     assert_eq!(policy(&objects)?, expected);
     assert_eq!(objects.len(), 1);

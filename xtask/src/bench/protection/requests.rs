@@ -97,7 +97,10 @@ impl Bench {
             (format!("http://{address}"), format!("encrypted-{}", address.port()));
         let (counts, mut proxy) = (Arc::<Counts>::default(), JoinSet::new());
         proxy.spawn(pass_on(listener, self.s3.endpoint().replace("http://", ""), counts.clone()));
-        let policy = json!({"backupIntervalInSecond": 21600, "maxBackups": 5, "changeLog": traits.contains(&Log).then(|| json!({}))});
+        // In 0.1.2, a policy without `changeLog` writes none, and `enabled` is unknown.
+        let off = (release.name == self.current.name).then(|| json!({"enabled": false}));
+        let log = if traits.contains(&Log) { Some(json!({"maxLoss": "2s"})) } else { off };
+        let policy = json!({"backupIntervalInSecond": 21600, "maxBackups": 5, "changeLog": log});
         let (mut serve, store) =
             (self.ours(&release.sidecar, &name).await?, store_at(&endpoint, &name));
         if traits.contains(&Standalone) {

@@ -19,7 +19,12 @@ fn one(start: &str) -> Candidate {
     let start: Timestamp = start.parse().unwrap();
     // Revisions that grow with time.
     let revision = u64::try_from(start.as_second()).unwrap();
-    Candidate { id: BackupId::new(revision, start), is_damaged: false, locked_until: None }
+    Candidate {
+        id: BackupId::new(revision, start),
+        is_damaged: false,
+        has_successor: false,
+        locked_until: None,
+    }
 }
 
 fn now() -> Timestamp {
@@ -208,6 +213,7 @@ fn candidates() -> impl Strategy<Value = Vec<Candidate>> {
             Candidate {
                 id: BackupId::new(revision, start),
                 is_damaged: damage == 0,
+                has_successor: false,
                 locked_until: None,
             }
         },

@@ -36,6 +36,7 @@ impl Manifest {
             ("ancestry", self.ancestry.problem()),
             ("attachments", self.attachments.problem()),
             ("authRevision", self.auth_revision.problem()),
+            ("byService", self.by_service.problem()),
             ("encryption", self.encryption.problem()),
             ("file", self.file.problem()),
             ("fingerprints", self.fingerprints.problem()),
