@@ -7,6 +7,8 @@
 //! 3. replaces a backup, its attachments or a piece that is damaged in one store with the good one from the other
 //! 4. prunes the copy by its own rules
 //!
+//! The first two steps are repeated if merging or retention has meanwhile replaced something in the first store.
+//!
 //! Nothing in the copy is deleted or replaced because it is missing or different in the first store.
 
 mod attachments;
@@ -36,6 +38,9 @@ pub(crate) use attachments::CheckedAttachments;
 pub(crate) use backup::escrowed;
 pub(crate) use side::Side;
 
+/// How often a round lists the first store before it gives up.
+const MAX_PASSES: usize = 10;
+
 /// Copies one archive.
 #[derive(Debug)]
 pub(crate) struct Copier {
@@ -48,6 +53,8 @@ pub(crate) struct Copier {
     pub(crate) keep_log: Option<SignedDuration>,
     pub(crate) locks: Locks,
     pub(crate) attachments: CheckedAttachments,
+    /// An earlier listing of the first store, or an empty one.
+    pub(crate) listed: Inventory,
 }
 
 /// What a round has done.
@@ -62,9 +69,15 @@ pub(crate) struct Summary {
     pub(crate) deleted: usize,
     /// What is in the first store and cannot be copied, and why.
     pub(crate) skipped: Vec<String>,
-    /// Damage that remains, and what was passed over without making the round fail.
+    /// What is wrong in either store although the copy lacks nothing.
     #[serde(skip)]
     pub(crate) warnings: Vec<String>,
+    /// Whether the copy's retention has met something that it cannot read.
+    #[serde(skip)]
+    pub(crate) is_unjudged: bool,
+    /// The first revisions of the objects that were listed, but gone before they were copied. 0 stands for any.
+    #[serde(skip)]
+    pub(crate) vanished: BTreeSet<u64>,
     /// The newest of the skipped ones, with its revision, if no later backup in the copy makes up for it.
     #[serde(skip)]
     pub(crate) lacking: Option<(u64, String)>,
@@ -90,16 +103,36 @@ impl Summary {
 impl Copier {
     /// Adds its work to `done`. A failed backup or piece does not stop the others; the first error is returned.
     pub(crate) async fn round(&mut self, done: &mut Summary) -> Result<()> {
-        let (first, mut copied) =
-            tokio::try_join!(self.from.reader.inventory(), self.to.reader.inventory())?;
-        let sizes = needed::sizes(&first, &self.archive);
-        let read = needed::note_truncated(&self.to.store, &mut copied, &self.archive, &sizes).await;
-        let wanted = self.wanted(&first, &copied);
-        let repaired = done.repaired;
-        let added = done.backups + done.pieces;
-        let backups = Box::pin(self.backups(&first.catalog, &copied.catalog, &wanted, done)).await;
-        let markers = self.markers(&first, &copied).await;
-        let pieces = Box::pin(self.pieces(&first, &copied, done)).await;
+        let (repaired, added, skipped) =
+            (done.repaired, done.backups + done.pieces, done.skipped.len());
+        let (mut passes, mut end) = (1..MAX_PASSES, None);
+        let (first, copied, wanted, outcome) = loop {
+            let (first, mut copied) =
+                tokio::try_join!(self.from.reader.inventory(), self.to.reader.inventory())?;
+            let sizes = needed::sizes(&first, &self.archive);
+            let read =
+                needed::note_truncated(&self.to.store, &mut copied, &self.archive, &sizes).await;
+            let wanted = self.wanted(&first, &copied);
+            let backups =
+                Box::pin(self.backups(&first.catalog, &copied.catalog, &wanted, done)).await;
+            let markers = self.markers(&first, &copied).await;
+            let pieces = Box::pin(self.pieces(&first, &copied, done)).await;
+            let outcome = backups.and(markers).and(pieces).and(read);
+            // A listing takes time, so it can miss both an object and the one that replaces it.
+            let may_be_torn = end.is_none() && self.lacks_listed(&first, &sizes);
+            // Later changes are left to the next round, so that this one ends.
+            let end =
+                *end.get_or_insert(sizes.keys().map(|it| it.piece.last).max().unwrap_or_default());
+            let is_overtaken =
+                std::mem::take(&mut done.vanished).first().is_some_and(|it| *it <= end);
+            if outcome.is_err() || !may_be_torn && !is_overtaken {
+                break (first, copied, wanted, outcome);
+            }
+            let changing = "the first store kept changing while it was copied; try again";
+            passes.next().ok_or_else(|| Error::Unavailable(changing.into()))?;
+            done.skipped.truncate(skipped);
+            done.lacking = None;
+        };
         Box::pin(self.repair_pieces(&first, &copied, done)).await;
         let is_repaired = done.repaired > repaired;
         let is_changed = is_repaired || done.backups + done.pieces > added;
@@ -111,9 +144,17 @@ impl Copier {
         done.lacking.take_if(|(revision, _)| Some(*revision) <= newest);
         done.needed = needed::latest(&copied).unwrap_or_default().1;
         done.only_in_copy = needed::only_in(&copied, &first);
-        done.warnings.extend(self.warnings(&first, &copied));
+        self.report_damage(&first, &copied, done);
         let pruned = Box::pin(self.prune(&first, &copied, wanted, done)).await;
-        backups.and(markers).and(pieces).and(pruned).and(read)
+        self.listed = first;
+        outcome.and(pruned)
+    }
+
+    /// Whether the newest backup or a piece of the earlier listing is gone. `pieces` are those of `first`.
+    fn lacks_listed(&self, first: &Inventory, pieces: &needed::Sizes) -> bool {
+        let newest = self.listed.backups_of(&self.archive).next();
+        newest.is_some_and(|it| first.catalog.by_id(it.id).is_err())
+            || needed::sizes(&self.listed, &self.archive).keys().any(|it| !pieces.contains_key(it))
     }
 
     /// Without the verdicts on earlier histories, a restore from the copy would warn of them.
@@ -131,7 +172,7 @@ impl Copier {
                 Outcome::Intact => {}
                 Outcome::Repaired => done.repaired += 1,
                 Outcome::Lost(error) => {
-                    done.warnings.push(format!("neither store has {what}: {error}"));
+                    done.skipped.push(format!("neither store has {what}: {error}"));
                 }
                 Outcome::Failed(error) => {
                     done.skipped.push(format!("{what} were not repaired: {error}"));
@@ -140,19 +181,22 @@ impl Copier {
         }
     }
 
-    /// The damage that is left in either store, and the part of the log that the keys hide.
-    fn warnings(&self, first: &Inventory, copied: &Inventory) -> Vec<String> {
+    /// Reports the damage that is left in either store, and the part of the log that the keys hide.
+    fn report_damage(&self, first: &Inventory, copied: &Inventory, done: &mut Summary) {
         // The others are among the skipped ones.
-        let is_copied = |one: &Backup| copied.catalog.by_id(one.id).is_ok();
-        let mut warnings = [first.damage(is_copied), copied.damage(|_| true)].concat();
+        done.warnings.extend(first.damage(|one| copied.catalog.by_id(one.id).is_ok()));
+        let spoiled =
+            copied.damage(|one| first.catalog.by_id(one.id).is_ok_and(|it| !it.is_good()));
+        done.warnings
+            .extend(copied.damage(|_| true).into_iter().filter(|it| !spoiled.contains(it)));
+        done.skipped.extend(spoiled);
         if let Some(last) = self.uncopied_plain_log(first, copied) {
-            warnings.push(format!(
+            done.skipped.push(format!(
                 "the unencrypted change log of {}, up to revision {last}, was not copied; if you trust it, copy it \
                  without a key",
                 self.archive
             ));
         }
-        warnings
     }
 
     /// The last revision of an unsigned log that the copy lacks, unless encrypted backups have replaced that log.
@@ -182,7 +226,8 @@ impl Copier {
             let copy = copied.get(&one.id).map(|it| &***it);
             let copying = Box::pin(self.backup(one, copy, wanted.contains(&one.id), done));
             match copying.await {
-                // Retention has deleted it meanwhile.
+                // Retention has deleted it meanwhile, so there is a newer one.
+                Err(Error::NotFound(_)) if first.latest() == Some(one) => done.vanished.extend([0]),
                 Err(Error::NotFound(_)) | Ok(()) => {}
                 Err(error @ Error::Locked(_)) => {
                     done.skipped.push(format!("backup {} was not repaired: {error}", one.id));
@@ -304,3 +349,6 @@ async fn repair(
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

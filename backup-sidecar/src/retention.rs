@@ -18,6 +18,9 @@ use archive_reader::{Backup, Decision, Hold, Inventory, LogRule, Rules, awaits_c
 use bytes::Bytes;
 use jiff::Timestamp;
 
+/// The error of a command whose [`Decision`] has warnings.
+pub(crate) const UNJUDGED: &str = "retention was only partly applied, because some backups or changes cannot be read; see the warnings";
+
 /// The rules with the time of the store, because the local clock may be a day ahead. Reading that time may write an
 /// object, so it is read only if a pin or the retention of a log depends on it.
 pub(crate) async fn with_store_time(

@@ -55,6 +55,7 @@ pub(crate) struct Backups {
     pub(crate) archive: ArchivePath,
     /// How far back every revision stays restorable.
     pub(crate) keep: SignedDuration,
+    pub(crate) skips_hold: bool,
     pub(crate) state: State,
     /// The value of `--accept-uid`.
     pub(crate) accepted: Option<String>,
@@ -117,10 +118,10 @@ impl Backups {
         }
         // Otherwise `latest` would have the new data with an old file.
         let reader = Reader::of_archive(self.store.clone(), &self.archive);
-        if let Err(problem) = self.take_for_new_files(&reader, &mut Renewal::default()).await {
-            tracing::warn!("stopping although no backup has the current attachments: {problem}");
-        }
-        Ok(())
+        self.take_for_new_files(&reader, &mut Renewal::default()).await.map_err(|problem| {
+            let message = format!("no backup has the current attachments; run `once`: {problem}");
+            BackupError { message, ..problem }
+        })
     }
 
     async fn take_ordered(
@@ -256,6 +257,7 @@ impl Backups {
     /// Deletes the log's own backups before the one that it starts from.
     async fn delete_old(&self, inventory: &Inventory, now: Timestamp) -> archive::Result<()> {
         let mut rules = Rules::new(Policy { keep_last: Some(0), ..Policy::default() }, now);
+        rules.policy.skips_hold = self.skips_hold;
         rules.log = LogRule::Only(self.keep);
         rules.own_requests = Some(BackupJob::LOG_ORDER);
         // Reading the store's clock needs a write, so the local clock decides first.

@@ -82,6 +82,9 @@ fn has_object(backup: &Backup) -> bool {
 }
 
 async fn repair(from: &Side, to: &Side, backup: &Backup, attached: &Attached) -> Outcome {
+    if let Err(Error::NotFound(_)) = check_exists(from, &backup.archive, backup.id).await {
+        return Outcome::Intact;
+    }
     for (good, bad) in [(from, to), (to, from)] {
         match supply(good, bad, &backup.archive, backup.id, attached).await {
             Ok(true) => return Outcome::Repaired,
@@ -104,9 +107,15 @@ pub(super) async fn copy(
 ) -> Result<()> {
     let Some(attached) = attached else { return Ok(()) };
     match Box::pin(supply(from, to, archive, id, &attached)).await {
+        Err(Error::NotFound(_)) => check_exists(from, archive, id).await,
         Err(error) if !is_lacking(&error) => Err(error),
         _ => Ok(()),
     }
+}
+
+/// Retention may have deleted the whole backup since it was listed.
+async fn check_exists(side: &Side, archive: &ArchivePath, id: BackupId) -> Result<()> {
+    side.store.head(&archive.manifest(id)?).await.map(drop)
 }
 
 /// Returns false if `to` has the attachments already.

@@ -79,6 +79,8 @@ impl Copier {
             match copying.await {
                 // The next run would wait just as long.
                 Err(error @ Error::Timeout(_)) => return Err(error),
+                // The run has expired meanwhile.
+                Err(Error::NotFound(_)) => done.vanished.extend([0]),
                 other => outcome = outcome.and(other),
             }
         }
@@ -132,11 +134,11 @@ impl Copier {
                 put(&self.to, &key, reading.bytes(MAX_PIECE_SIZE).await?, self.to.new_lock())
                     .await?;
             }
-            Usability::Unreadable(_) | Usability::Unsigned => {
+            Usability::Unreadable(_) | Usability::Unsigned | Usability::Damaged => {
                 done.skipped.push(format!("{id}/run.json was not copied: it cannot be read"));
             }
-            // The pieces repeat most of it, and the round warns of damage.
-            Usability::Damaged | Usability::Incomplete => {}
+            // The pieces repeat most of it.
+            Usability::Incomplete => {}
         }
         Ok(true)
     }
@@ -183,8 +185,8 @@ impl Copier {
                         log::damage::record(&self.to.store, &self.archive, &step).await?;
                     }
                 }
-                // It was merged meanwhile.
-                Err(Failure::Store(Error::NotFound(_))) => {}
+                // It was merged or has expired meanwhile.
+                Err(Failure::Store(Error::NotFound(_))) => done.vanished.extend([name.first]),
                 Err(Failure::Store(error @ Error::Damaged { .. })) => {
                     done.lacks(name.last, error.to_string());
                 }

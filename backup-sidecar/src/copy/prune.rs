@@ -64,6 +64,7 @@ impl Copier {
         if !decision.unwanted().is_empty() {
             decision = copied.decide(&with_store_time(&self.to.store, copied, rules).await?);
         }
+        done.is_unjudged |= !decision.warnings.is_empty();
         done.warnings.extend(decision.warnings.iter().map(|why| format!("in the copy, {why}")));
         let unwanted = decision.unwanted();
         let Some(one) = unwanted.first() else { return Ok(()) };

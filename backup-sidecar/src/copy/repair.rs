@@ -9,7 +9,7 @@ use super::{Copier, Side, Summary, objects::put};
 use crate::cluster_archive::merged::is_whole;
 
 impl Copier {
-    /// A piece that cannot be repaired only causes a warning: the round has lost nothing.
+    /// A failed repair is only a warning here, because the round reports the damage that remains.
     pub(super) async fn repair_pieces(
         &self,
         first: &Inventory,
@@ -32,7 +32,7 @@ impl Copier {
                         tracing::warn!("the damaged piece {name} was replaced");
                         done.repaired += 1;
                     }
-                    Ok(false) => {}
+                    Ok(false) | Err(Error::NotFound(_)) => {}
                     Err(error) => {
                         done.warnings.push(format!("the piece {name} was not repaired: {error}"));
                     }

@@ -77,7 +77,7 @@ impl Review<'_> {
         let failure = failure.map(|error| format!(" (comparing them has failed: {error:#})"));
         let message = format!(
             "this etcd {oldest}{}, and `latest` now selects the new etcd. To get the earlier data, run \
-             `etcd-backup-sidecar fetch --cluster {} {} --strict -o earlier.db` on {}, with its --store and any \
+             `etcd-backup-sidecar fetch --cluster {} {} -o earlier.db` on {}, with its --store and any \
              --key-file. If this etcd is the right one, pass --accept-uid {name} (in the chart, set acceptUid)",
             failure.unwrap_or_default(),
             self.archive.cluster(),

@@ -143,11 +143,6 @@ impl Opened {
             self.reader.narrowed(StoreSource::new(store, &self.reader.source().name(), scope));
     }
 
-    /// For commands that read all of an archive without a plan.
-    pub async fn warn_of_later_data(&self) {
-        self.reader.later_notes().await.iter().for_each(output::warn);
-    }
-
     /// Adds where to look if a backup is missing.
     pub fn explain(&self, error: archive_reader::Error) -> anyhow::Error {
         match error {

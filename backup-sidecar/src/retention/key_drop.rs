@@ -1,4 +1,4 @@
-//! The warning that most keys have vanished.
+//! The warning that most keys have vanished, and the flag for the hold.
 
 use std::iter::once;
 use std::sync::Arc;
@@ -8,6 +8,14 @@ use archive::formats::{layout::ArchivePath, manifest::Manifest};
 use archive::listing::catalogue::Committed;
 use archive::stores::Store;
 use archive_reader::{Backup, Inventory, KeyCount, KeyDrop, Reader, Scope, StoreSource, key_drops};
+
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub(crate) struct KeyDropArgs {
+    /// If most keys have vanished, keep the backup from before that for 14 days. Pass =false if etcd is emptied routinely
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = true, hide_possible_values = true)]
+    pub hold_before_key_drop: bool,
+}
 
 /// The drop in the `new` backup, if any. `before` has the other backups of its name, newest first.
 pub(crate) fn find<'a>(
@@ -52,7 +60,7 @@ pub(crate) async fn find_in_overview(
 pub(crate) fn warning(KeyDrop { earlier, later, .. }: &KeyDrop) -> String {
     format!(
         "most keys have vanished: backup {} has {}, but backup {} before it has {}. Retention holds that one for 14 \
-         days, unless holdBeforeKeyDrop is false; `diff` shows what is missing",
+         days, unless you have turned that off; `diff` shows what is missing",
         later.id, later.keys, earlier.id, earlier.keys
     )
 }

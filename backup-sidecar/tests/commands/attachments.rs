@@ -202,6 +202,26 @@ async fn follow_takes_a_backup_of_an_idle_etcd_for_a_changed_file() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn follow_fails_if_it_cannot_store_a_changed_file_before_it_exits() {
+    let site = Site::new().await;
+    let archive = &site.log.archive;
+    let child = site.log.command().args(["--attach", &site.files]).spawn().unwrap();
+    until("the log has its backup", async || archive.ids().await.pop()).await;
+    site.log.put("/fig", "ripe").await;
+    fs::write(&site.token, "rotated").unwrap();
+    site.log.cluster.etcdctl("user add root:secret");
+    site.log.cluster.etcdctl("user grant-role root root");
+    site.log.cluster.etcdctl("auth enable");
+
+    testbed::member::send_signal(child.id().unwrap(), "TERM");
+
+    let run = Run::of(child).await;
+    let problem = "error: no backup has the current attachments";
+    assert!(run.code == Some(1) && run.stderr.contains(problem), "{run:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_unreadable_file_is_reported_and_the_data_is_still_stored() {
     let site = Site::new().await;
     let archive = &site.log.archive;
@@ -274,7 +294,7 @@ async fn each_store_repairs_the_other_and_no_backup_is_marked() {
 
         fs::remove_file(&stored).unwrap();
         let run = archive.run(&["verify", "latest"]).await;
-        assert!(run.code == Some(0) && run.stderr.contains("lacks attachments"), "{run:?}");
+        assert!(run.code == Some(1) && run.stdout.contains("not its attachments"), "{run:?}");
         assert_eq!(site.copy().await.0, 1);
         assert_eq!(token(archive, "latest").await, SECRET);
     }
@@ -287,7 +307,11 @@ async fn each_store_repairs_the_other_and_no_backup_is_marked() {
 
     fs::remove_dir_all(far.scratch("v1")).unwrap();
     flip(&first.file("files.age"), 900);
-    assert!(site.copy().await.1.contains("neither store has the attachments"));
+    let run = first.run(&["copy", "--to", far.url()]).await;
+    assert!(
+        run.code == Some(1) && run.stderr.contains("neither store has the attachments"),
+        "{run:?}"
+    );
     for archive in [first, far] {
         archive.json(&["fetch", "latest", "-o", archive.scratch("kv.db").to_str().unwrap()]).await;
     }

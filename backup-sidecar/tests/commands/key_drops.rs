@@ -3,6 +3,7 @@
 use testbed::{cluster::Cluster, eventually, programs::Version};
 
 use crate::harness::{Archive, Run, add_key};
+use crate::logged::stop;
 
 const VANISHED: &str = "warning: most keys have vanished";
 
@@ -57,6 +58,47 @@ async fn a_bulk_deletion_is_reported_once_and_prune_holds_the_full_backup_until_
     assert_eq!(archive.run(&["prune", "--keep-last", "1", "--unkeep", &full]).await.code, Some(0));
     assert!(!archive.ids().await.contains(&full));
     assert_eq!(archive.run(&["prune", "--keep-last", "1"]).await.stderr, "");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn daily_retention_holds_the_full_backup_in_both_stores_unless_that_is_turned_off() {
+    let (cluster, archive, far) =
+        (filled(&[]).await, Archive::in_a_folder(), Archive::in_a_folder());
+    archive.take(&cluster, &[]).await;
+    cluster.etcdctl("del --prefix /shop/");
+    cluster.etcdctl("compact 5");
+    archive.take(&cluster, &[]).await;
+    let all = archive.ids().await;
+    for (flags, count) in
+        [(&[][..], 2), (&["--hold-before-key-drop"], 2), (&["--hold-before-key-drop=false"], 1)]
+    {
+        archive.json(&[&["copy", "--keep-daily=1", "--to", far.url()], flags].concat()).await;
+        archive.json(&[&["prune", "--keep-daily=1"], flags].concat()).await;
+        assert_eq!([archive.ids().await, far.ids().await], [&all[..count]; 2], "{flags:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn follow_holds_the_full_backup_unless_that_is_turned_off() {
+    let (cluster, archive) = (filled(&[]).await, Archive::in_a_folder());
+    let url = &cluster.members[0].place.client_url;
+    let follow = ["follow", "--cluster=kv", "--max-loss=200ms", "--keep=1s", "--endpoints", url];
+    let child = archive.command(&follow).spawn().unwrap();
+    let full = eventually("the log has its backup", async || archive.ids().await.pop()).await;
+    cluster.etcdctl("del --prefix /shop/");
+    eventually("a deletion has passed the full backup", async || {
+        cluster.etcdctl("put /other/0 fig");
+        archive.has_record("dropped-").then_some(())
+    })
+    .await;
+    stop(child).await;
+    assert!(archive.ids().await.contains(&full));
+
+    let _child = archive.command(&follow).arg("--hold-before-key-drop=false").spawn().unwrap();
+    eventually("it is deleted", async || (!archive.ids().await.contains(&full)).then_some(()))
+        .await;
 }
 
 #[tokio::test]

@@ -93,9 +93,9 @@ async fn damage_that_nothing_can_repair_is_named() {
     }
     let listed = first.run(&["list"]).await;
     assert!(listed.code == Some(0) && listed.stderr.contains("(revisions 8 to 10)"), "{listed:?}");
-    for words in [&["copy", "--to", far.url()][..], &["prune", "--keep-last=2"]] {
+    for (words, code) in [(&["copy", "--to", far.url()][..], 1), (&["prune", "--keep-last=2"], 0)] {
         let run = first.run(words).await;
-        assert_eq!(run.code, Some(0), "{run:?}");
+        assert_eq!(run.code, Some(code), "{run:?}");
         assert!(run.stderr.contains("holds the damaged backup 0000000000000004"), "{run:?}");
         assert!(run.stderr.contains("has the damaged piece"), "{run:?}");
     }
@@ -123,7 +123,7 @@ async fn with_the_wrong_key_copy_says_what_it_neither_copies_nor_prunes() {
 
     let run = first.run(&copy).await;
 
-    assert_eq!(run.code, Some(0), "{run:?}");
+    assert!(run.fails(1).starts_with("retention was only partly applied"), "{run:?}");
     assert!(run.stderr.contains("in the copy, some backups are kept"), "{run:?}");
     assert!(!run.stderr.contains("was not copied"), "{run:?}");
 
@@ -131,7 +131,7 @@ async fn with_the_wrong_key_copy_says_what_it_neither_copies_nor_prunes() {
     std::fs::remove_dir_all(far.scratch("v1/shop/kv/0e1f-77/log")).unwrap();
     let run = first.run(&copy).await;
     assert!(run.stderr.contains("up to revision 10, was not copied"), "{run:?}");
-    assert_eq!(run.fails(1), "1 backup or piece was not copied or repaired");
+    assert_eq!(run.fails(1), "2 backups or pieces were not copied or repaired");
 }
 
 #[tokio::test]

@@ -48,6 +48,7 @@ mod moments;
 mod newest;
 mod objects;
 mod oversized;
+mod overtaken;
 mod pruning;
 mod put_back;
 mod put_back_guards;

@@ -303,7 +303,8 @@ async fn no_choice_of_keys_deletes_the_backup_that_the_change_log_starts_from() 
     {
         let [mut pruned, mut copy] = [(); 2].map(|()| duplicate(&log.archive));
         pruned.use_keys(keys.map(|it| &**it));
-        pruned.json(&["prune", "--keep-last=1"]).await;
+        let run = pruned.run(&["prune", "--keep-last=1"]).await;
+        assert_eq!(run.code, Some(keys.is_some_and(|it| *it != all).into()), "{keys:?}: {run:?}");
         pruned.run(&["copy", "--to", copy.url(), "--keep-last=1", "--keep-log=1h"]).await;
         for archive in [&mut pruned, &mut copy] {
             archive.use_keys(Some(&all));
@@ -323,7 +324,7 @@ async fn a_key_deletes_nothing_that_an_unencrypted_change_log_needs() {
     let pruned = archive.run(&[&["prune"][..], &flags].concat()).await;
     archive.run(&[&["copy", "--to", copy.url()][..], &flags].concat()).await;
 
-    assert_eq!(pruned.code, Some(0), "{pruned:?}");
+    assert!(pruned.fails(1).starts_with("retention was only partly applied"), "{pruned:?}");
     assert!(pruned.stderr.starts_with("warning: some backups are kept"), "{pruned:?}");
     assert!(pruned.stdout.contains("it cannot be read, and may still be needed"), "{pruned:?}");
     assert_eq!(archive.ids().await, ids);
@@ -337,7 +338,7 @@ async fn a_backup_of_a_later_release_stays_as_long_as_the_change_log_continues_i
     let manifest = std::fs::read_to_string(&file).unwrap();
     std::fs::write(file, manifest.replace(r#""format": 1"#, r#""format": 99"#)).unwrap();
 
-    archive.json(&["prune", "--keep-last=1"]).await;
+    archive.run(&["prune", "--keep-last=1"]).await.fails(1);
     assert_eq!(archive.ids().await, ids);
 
     std::fs::remove_dir_all(archive.scratch("v1/shop/kv/0e1f-77/log")).unwrap();
@@ -353,7 +354,7 @@ async fn with_the_wrong_key_a_truncated_backup_does_not_displace_the_last_good_o
     let newest = archive.file("manifest-0000000000000007");
     std::fs::write(newest.with_file_name("data.db.gz"), "short").unwrap();
 
-    archive.json(&["prune", "--keep-last=1", "--key-file", OTHER_KEY]).await;
+    archive.run(&["prune", "--keep-last=1", "--key-file", OTHER_KEY]).await.fails(1);
 
     assert_eq!(archive.ids().await.len(), 2);
 }

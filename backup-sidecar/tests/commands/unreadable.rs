@@ -58,7 +58,7 @@ async fn everything_else_is_listed_read_and_copied() {
         let (archive, far) = (Archive::golden(), Archive::in_a_folder());
         let _closed = Closed::new(&archive, folder, mode);
         let listed = run(&archive, &["list"]).await;
-        assert_named(&listed, 0, folder);
+        assert_named(&listed, 1, folder);
         assert!(listed.stdout.contains("0000000000000007-"), "{listed:?}");
 
         let file = archive.scratch("kv.db");
@@ -115,7 +115,8 @@ async fn retention_keeps_what_an_unreadable_folder_may_need() {
     for folder in [LOG, RUN] {
         let archive = Archive::golden();
         let closed = Closed::new(&archive, folder, 0);
-        assert_named(&run(&archive, &["prune", "--keep-last=1"]).await, 0, folder);
+        assert_named(&run(&archive, &["prune", "--keep-last=1"]).await, 1, folder);
+        assert_named(&run(&archive, &["verify", &archive.ids().await[0]]).await, 1, folder);
         drop(closed);
         assert_eq!(archive.ids().await.len(), 2, "{folder}");
     }
@@ -149,7 +150,7 @@ async fn prune_continues_unless_the_folder_may_hold_the_cluster_that_is_meant() 
 
     let pruned = run(&archive, &["prune", "--keep-last=1", "--cluster=kv"]).await;
 
-    assert_named(&pruned, 0, "v1/shop/kv/other");
+    assert_named(&pruned, 1, "v1/shop/kv/other");
     assert!(!archive.scratch(OLDER).exists());
 }
 

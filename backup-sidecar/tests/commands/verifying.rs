@@ -1,4 +1,4 @@
-//! `verify` on a store that it cannot write, and on a log that has lost its end.
+//! `verify` on a store that it cannot write, and on a log that has lost a part.
 
 use crate::{
     followed::Followed,
@@ -58,4 +58,39 @@ async fn the_next_backup_shows_that_the_last_pieces_are_lost() {
 
     assert!(run.fails(1).starts_with("the change log failed verification"), "{run:?}");
     assert!(run.stdout.contains(&format!("revisions {last} to {last} are missing")), "{run:?}");
+}
+
+#[tokio::test]
+async fn a_bad_run_json_fails_although_the_pieces_can_be_read() {
+    for (content, problem) in [
+        (Some("ransom"), "has a damaged run.json"),
+        (Some(r#"{"format": 99}"#), "cannot be read"),
+        (None, "has lost its run.json"),
+    ] {
+        let (archive, far) = (Archive::golden(), Archive::in_a_folder());
+        let file = archive.file("run.json");
+        content
+            .map_or_else(|| std::fs::remove_file(&file), |it| std::fs::write(&file, it))
+            .unwrap();
+
+        let run = archive.run(&["verify", "--all"]).await;
+
+        assert!(run.fails(1).starts_with("the change log failed verification"), "{run:?}");
+        assert!(run.stderr.contains(problem) && run.stdout.contains("revision 10"), "{run:?}");
+        let copied = archive.run(&["copy", "--to", far.url()]).await;
+        assert_eq!(copied.code, Some(content.is_some().into()), "{copied:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_change_log_that_has_lost_all_its_backups_fails() {
+    let archive = Archive::golden();
+    let [own, other] = ["v1/shop/kv/0e1f-77", "v1/shop/fig/0e1f-77"].map(|it| archive.scratch(it));
+    std::fs::create_dir_all(&other).unwrap();
+    std::fs::rename(own.join("log"), other.join("log")).unwrap();
+
+    let run = archive.run(&["verify", "--all"]).await;
+
+    assert!(run.code == Some(1) && run.stderr.contains("no backup to start from"), "{run:?}");
+    archive.json(&["verify", "--all", "--cluster=kv"]).await;
 }

@@ -33,7 +33,8 @@ async fn one_object_that_the_store_withholds_stops_nothing_else() {
         assert!(list.code == Some(0) && list.stdout.contains(" to 10\n"), "{object}: {list:?}");
         assert_eq!(list.stdout.contains("unreadable"), object == OLDEST, "{object}: {list:?}");
 
-        bucket.json(&["prune", "--keep-last=1", "--store", &store]).await;
+        let pruned = bucket.run(&["prune", "--keep-last=1", "--store", &store]).await;
+        assert_eq!(pruned.code, Some((object == OLDEST).into()), "{object}: {pruned:?}");
         assert_eq!(bucket.ids().await, ids, "{object}: the change log begins with the oldest");
 
         let far = Archive::in_a_folder();

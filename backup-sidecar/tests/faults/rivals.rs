@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use jiff::SignedDuration;
 use testbed::{cluster::Cluster, programs::Version, s3::Server};
 
-use crate::harness::{Archive, fill};
+use crate::harness::{Archive, add_key, fill};
+use crate::proxy::{Deed, Proxy, is};
 
 async fn five_rounds(archive: &Archive) {
     let cluster = Cluster::start(Version::V3_6, 1).await;
@@ -88,4 +89,34 @@ async fn a_deletion_that_arrives_late_does_not_hit_a_new_backup() {
     let verified = archive.run(&["verify", "--all"]).await;
     assert_eq!(verified.code, Some(0), "{verified:?}");
     assert_eq!(archive.ids().await[0], taken.id.to_string());
+}
+
+#[tokio::test]
+#[ignore = "needs etcd, age and SeaweedFS"]
+async fn verify_continues_with_the_successor_of_a_backup_that_is_pruned_meanwhile() {
+    let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
+    let mut archive = Archive::on(&server, "plums").await;
+    let key_file = archive.scratch("key.txt");
+    add_key(&key_file);
+    archive.use_keys(Some(&key_file));
+    let attach = format!("--attach=token={}", key_file.display());
+    archive.take(&cluster, &[&attach]).await;
+    for (which, object) in [("--all", "data.db"), ("latest", "data.db"), ("--all", "files.age")] {
+        let rivals =
+            [archive.once(&cluster, &[&attach]), archive.command(&["prune", "--keep-last=1"])];
+        let rivals = std::sync::Mutex::new(Vec::from(rivals));
+        let proxy = Proxy::start(&server, move |head| {
+            if is(head, "get", object) {
+                for mut rival in rivals.lock().unwrap().drain(..) {
+                    assert!(rival.as_std_mut().output().unwrap().status.success());
+                }
+            }
+            Deed::Pass
+        });
+
+        let results = archive.json(&["verify", which, "--store", &proxy.url("plums")]).await;
+
+        let found: Vec<_> = results.as_array().unwrap().iter().map(|it| &it["found"]).collect();
+        assert_eq!(found, ["deleted", "good"], "{which}, {object}");
+    }
 }

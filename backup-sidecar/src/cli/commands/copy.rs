@@ -20,6 +20,7 @@ use crate::error::Usage;
 use crate::flags::args::{KeepArgs, KeyArgs, ScopeArgs};
 use crate::flags::config;
 use crate::reading::opened::open_store;
+use crate::retention::{UNJUDGED, key_drop::KeyDropArgs};
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 
@@ -39,6 +40,8 @@ pub(crate) struct CopyArgs {
     pub scope: ScopeArgs,
     #[command(flatten)]
     pub keep: KeepArgs,
+    #[command(flatten)]
+    pub key_drop: KeyDropArgs,
 
     /// How far back the copy's change log reaches, such as 24h. Default: no piece expires
     #[arg(long, value_name = "TIME", value_parser = input::duration)]
@@ -79,29 +82,29 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
     done.warnings.extend(unfinished.iter().map(ToString::to_string));
     let clock = Clock::system();
     let mut outcome = Ok(());
-    for archive in overview.archives.into_keys() {
+    let skips_hold = !args.key_drop.hold_before_key_drop;
+    let retention = Some(Policy::from(args.keep)).filter(|it| *it != Policy::default());
+    for archive in overview.archives.keys() {
         if skipped.contains(&archive.folder()?) {
             continue;
         }
         let side = |store: &Keyed, url: &StoreUrl| Side {
             store: store.clone(),
-            reader: Reader::of_archive(Arc::new(store.clone()), &archive),
+            reader: Reader::of_archive(Arc::new(store.clone()), archive),
             lock: url.lock(),
             clock: clock.clone(),
         };
         let (from, to) = (side(&first, &from), side(&second, &to));
-        let (retention, folder) = (
-            Some(Policy::from(args.keep)).filter(|it| *it != Policy::default()),
-            archive.folder()?,
-        );
+        let folder = archive.folder()?;
         let mut copier = Copier {
             from,
             to,
-            archive,
-            retention,
+            archive: archive.clone(),
+            retention: retention.map(|it| Policy { skips_hold, ..it }),
             keep_log: args.keep_log,
             locks: Locks::default(),
             attachments: CheckedAttachments::default(),
+            listed: overview.clone(),
         };
         let round = async {
             Box::pin(copier.round(&mut done)).await?;
@@ -115,6 +118,7 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
     print(&done, args.json)?;
     outcome?;
     match done.skipped.len() {
+        0 if done.is_unjudged => bail!(UNJUDGED),
         0 => Ok(()),
         1 => bail!("1 backup or piece was not copied or repaired"),
         count => bail!("{count} backups or pieces were not copied or repaired"),
@@ -141,8 +145,7 @@ fn print(done: &Summary, is_json: bool) -> anyhow::Result<()> {
         return output::json(done);
     }
     let Summary { backups, bytes, pieces, repaired, deleted, .. } = done;
-    let [backups, pieces] = [(backups, "backup"), (pieces, "piece")]
-        .map(|(count, noun)| format!("{count} {noun}{}", if *count == 1 { "" } else { "s" }));
+    let (backups, pieces) = (output::counted(backups, "backup"), output::counted(pieces, "piece"));
     output::line(format!(
         "copied and read back {backups} ({}) and {pieces}, repaired {repaired}, deleted {deleted}",
         output::bytes(*bytes)

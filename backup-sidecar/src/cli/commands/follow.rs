@@ -29,6 +29,7 @@ use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
 use crate::reading::opened::open_store;
+use crate::retention::key_drop::KeyDropArgs;
 use crate::terminal::output;
 
 /// How long the exit waits for a backup that the log needs.
@@ -50,6 +51,8 @@ pub(crate) struct FollowArgs {
     pub encryption: EncryptionArgs,
     #[command(flatten)]
     pub attach: AttachArgs,
+    #[command(flatten)]
+    pub key_drop: KeyDropArgs,
 
     /// The longest span of changes that may be lost if only the store survives
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = input::duration)]
@@ -69,6 +72,7 @@ struct BackupFlags {
     rate: Option<Rate>,
     attachments: Attachments,
     accepted: Option<String>,
+    skips_hold: bool,
 }
 
 /// Runs until a stop signal, then stores the changes received so far.
@@ -109,7 +113,8 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
         lock: location.lock(),
         limits: Limits::default(),
     };
-    let flags = BackupFlags { rate: Rate::from_megabytes(args.rate), attachments, accepted };
+    let (rate, skips_hold) = (Rate::from_megabytes(args.rate), !args.key_drop.hold_before_key_drop);
+    let flags = BackupFlags { rate, attachments, accepted, skips_hold };
     loop {
         let archive = &settings.archive;
         output::note(format!(
@@ -205,6 +210,7 @@ async fn write(
         store: store.clone(),
         archive: settings.archive.clone(),
         keep: settings.keep,
+        skips_hold: flags.skips_hold,
         state: log.state.clone(),
         accepted: flags.accepted.clone(),
         review_due: Notify::new(),

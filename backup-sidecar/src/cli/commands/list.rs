@@ -34,8 +34,23 @@ struct JsonDrop {
 
 pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     let opened = OpenStore::new(&args.store, &args.scope).await?;
+    print(&opened, args.store.json).await?;
+    check_folders(&opened, "listed")
+}
+
+/// Fails if a listing has skipped a folder of the selected clusters.
+pub(super) fn check_folders(opened: &OpenStore, verb: &str) -> anyhow::Result<()> {
+    match opened.reader.source().skipped_folders().first() {
+        Some(folder) => anyhow::bail!(
+            "the folder {folder} cannot be read, so it was not {verb}; fix its permissions"
+        ),
+        None => Ok(()),
+    }
+}
+
+async fn print(opened: &OpenStore, is_json: bool) -> anyhow::Result<()> {
     let bar = Bar::new("listing", opened.is_quiet);
-    let inventory = if args.store.json {
+    let inventory = if is_json {
         opened.reader.inventory_of_backups().await?
     } else {
         opened.reader.inventory().await?
@@ -50,7 +65,7 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     }
     let drops = key_drops(catalog.backups.iter().map(|it| &**it));
     let drop_in = |backup: &Backup| drops.iter().find(|it| it.later.is(backup));
-    if args.store.json {
+    if is_json {
         let rows = catalog.backups.iter().map(|backup| json_row(backup, drop_in(backup)));
         return output::json(&rows.collect::<Vec<_>>());
     }

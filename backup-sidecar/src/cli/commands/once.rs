@@ -153,9 +153,11 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
             manifest.attachments.valid().and_then(Attached::problem)
         }
     };
-    backup.members.warn_of_v2_keys().await;
     if let Some(problem) = problem {
         bail!("the backup is stored, but without some files: {problem}");
+    }
+    if backup.members.has_v2_keys().await == Some(true) {
+        bail!("the backup is stored, but {}", api::decisions::recoverability::v2_keys_message());
     }
     Ok(())
 }

@@ -1,18 +1,19 @@
 //! `prune`: deletes the backups that no rule keeps.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use anyhow::{bail, ensure};
 use archive::Error;
 use archive::deleting::prune::Pruned;
 use archive::deleting::retention::{Fate, Verdict};
 use archive::deleting::{abandoned, keep};
-use archive_reader::{Backup, FileSource, Inventory, Rules, object_url};
+use archive_reader::{Backup, Decision, FileSource, Inventory, Rules, object_url};
 
+use super::list::check_folders;
 use crate::clock::now;
 use crate::flags::args::{KeepArgs, ScopeArgs, StoreArgs};
 use crate::reading::opened::OpenStore;
-use crate::retention;
+use crate::retention::{self, key_drop::KeyDropArgs};
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 
@@ -25,6 +26,8 @@ pub(crate) struct PruneArgs {
     pub scope: ScopeArgs,
     #[command(flatten)]
     pub keep: KeepArgs,
+    #[command(flatten)]
+    pub key_drop: KeyDropArgs,
 
     /// Keep this backup permanently, regardless of the rules of this and later calls. Can be repeated
     #[arg(long = "keep", value_name = "ID")]
@@ -47,13 +50,14 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
         ensure!(args.keep_ids.is_empty() && args.unkeep_ids.is_empty(), none);
         bar.clear();
         output::note(none);
-        return Ok(());
+        return check_folders(&opened, "pruned");
     };
     let store = &*opened.store;
     let mut inventory = opened.reader.inventory().await?;
     let mut released = Vec::new();
     let unmarked = set_kept(&opened, &mut inventory, &args, &mut released).await?;
     let mut rules = Rules::new(args.keep.into(), now());
+    rules.policy.skips_hold = !args.key_drop.hold_before_key_drop;
     // Reading the store's clock writes an object, so a dry run uses the local clock.
     if !args.dry_run {
         rules = retention::with_store_time(store, &inventory, rules).await?;
@@ -68,10 +72,10 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
         );
     }
     print_verdicts(&decision.verdicts, left.len(), args.store.json)?;
-    explain_imports(&opened, &inventory)?;
+    explain_imports(&opened, &inventory, &decision)?;
     if args.dry_run {
         output::note("nothing was deleted; to apply this plan, run it again without --dry-run");
-        return Ok(());
+        return check_judged(&opened, &decision);
     }
     let bar = Bar::new("deleting", opened.is_quiet);
     let pruned = retention::carry_out(store, &inventory, &decision).await?;
@@ -84,12 +88,24 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     }
     drop(bar);
     removed?;
-    check(&pruned)
+    check(&pruned)?;
+    check_judged(&opened, &decision)
 }
 
-/// No rule deletes the last backup of a UID, which surprises those who import several files under one name.
-fn explain_imports(opened: &OpenStore, inventory: &Inventory) -> anyhow::Result<()> {
-    let mut archives = inventory.catalog.archives();
+fn check_judged(opened: &OpenStore, decision: &Decision) -> anyhow::Result<()> {
+    check_folders(opened, "pruned")?;
+    ensure!(decision.warnings.is_empty(), retention::UNJUDGED);
+    Ok(())
+}
+
+/// The last backup of a UID stays until it is restored, which surprises those who import several files under one name.
+fn explain_imports(
+    opened: &OpenStore,
+    inventory: &Inventory,
+    decision: &Decision,
+) -> anyhow::Result<()> {
+    let staying = decision.verdicts.iter().filter(|(_, verdict)| verdict.fate == Fate::Keep);
+    let mut archives: BTreeSet<_> = staying.map(|(backup, _)| &backup.archive).collect();
     archives.retain(|archive| archive.uid().starts_with(FileSource::UID_PREFIX));
     let backups = inventory.catalog.backups.iter();
     let kept = backups.filter(|it| it.listed.as_ref().is_some_and(|listed| listed.is_kept));
@@ -100,7 +116,7 @@ fn explain_imports(opened: &OpenStore, inventory: &Inventory) -> anyhow::Result<
         return Ok(());
     }
     output::note(
-        "note: each imported file has its own UID, and retention never deletes the last backup of a UID. To delete an \
+        "note: each imported file has its own UID, and retention keeps the last backup of a UID. To delete an \
          earlier import, delete its folder:",
     );
     for archive in archives {

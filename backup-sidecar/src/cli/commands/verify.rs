@@ -1,22 +1,27 @@
 //! `verify`: reads backups and the change log after them, checks every byte and stores the results.
 
 mod log;
+mod runs;
 mod unrecorded;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use anyhow::{Context, bail, ensure};
+use archive::formats::layout::{ArchivePath, LATEST};
+use archive::formats::{attachments::Files, manifest::ImportedFile};
 use archive::restoring::attachments;
 use archive_reader::{Backup, FileSource, Finding, Target};
 use serde_json::json;
 
+use super::list::check_folders;
 use crate::backup::verification;
+use crate::copy::escrowed;
 use crate::flags::args::{ScopeArgs, SourceArgs};
 use crate::reading::opened::{OpenStore, Opened};
 use crate::retention::how_to_retire;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
-use log::{Extent, LogState, log_of, replaced_at, warn_of_unknown_runs};
+use log::{LogState, log_of, replaced_at};
 use unrecorded::warn_of_unrecorded;
 
 #[derive(Debug, clap::Args)]
@@ -45,42 +50,33 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         return verify_file(&args).await;
     }
     let opened = OpenStore::new(&args.store.of_store(), &args.scope).await?;
-    let backups = match &args.id {
-        Some(id) => vec![opened.for_reading().backup(id).await?],
-        None => opened.reader.catalog().await?.backups,
-    };
-    if backups.is_empty() {
-        bail!("{}; nothing was verified", opened.reader.source().why_empty().await);
-    }
+    let mut backups = select(&opened, &args).await?;
     let (mut results, mut bad, mut logs, mut timelines) =
         (Vec::new(), 0, Vec::new(), BTreeMap::new());
-    for backup in &backups {
-        let finding = verify(&opened, backup, &args).await?;
-        // Retention may delete a backup while `--all` reads for hours.
+    let is_named = args.id.as_deref().is_some_and(|id| id != LATEST);
+    let mut has_good = false;
+    while let Some(backup) = &backups.get(results.len()).cloned() {
+        let (finding, problems) = Box::pin(verify(&opened, backup, &args)).await?;
         let is_good = matches!(finding, Finding::Good { .. });
-        let mut is_bad = !(is_good || args.all && matches!(finding, Finding::Removed));
+        // Retention may delete a backup while this reads for hours. It then has stored a newer one.
+        let is_replaced = !is_named && matches!(finding, Finding::Removed);
+        has_good |= is_good;
+        if is_replaced && !has_good {
+            let mut newer = select(&opened, &args).await?;
+            newer.retain(|new| {
+                backups.iter().all(|it| (it.id, &it.archive) != (new.id, &new.archive))
+            });
+            backups.extend(newer);
+        }
+        bad += usize::from(!is_good && !is_replaced || !problems.is_empty());
         let (mut line, mut result) = describe(backup, &finding);
+        for Problem { field, part, error } in problems {
+            line = format!("{line}, but not {part}: {error}");
+            result = output::merged(result, json!({field: error.to_string()}));
+        }
         if is_good {
-            warn_of_file(&opened, backup).await;
-            if let Err(error) = check_escrow(&opened, backup).await {
-                is_bad = true;
-                line = format!("{line}, but not with an escrow key: {error}");
-                result = output::merged(result, json!({"escrowProblem": error.to_string()}));
-            }
-            if let Some(AttachmentProblem { text, is_failure }) =
-                Box::pin(check_attachments(&opened, backup)).await
-            {
-                if is_failure {
-                    is_bad = true;
-                    line = format!("{line}, but not its attachments: {text}");
-                } else {
-                    output::warn(format!("backup {} lacks attachments: {text}", backup.id));
-                }
-                result = output::merged(result, json!({"attachmentProblem": text}));
-            }
             let replaced = replaced_at(backup, &backups);
-            let extent = Extent { all: args.all, change_log: args.change_log };
-            let checking = log_of(&opened, backup, replaced, extent, &mut timelines);
+            let checking = log_of(&opened, backup, replaced, &args, &mut timelines);
             let (before, after) = Box::pin(checking).await;
             if let Some(before) = &before {
                 line = format!("{line}; {}", before.message);
@@ -92,7 +88,6 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
             }
             logs.extend(before.into_iter().chain(after).map(|it| it.found));
         }
-        bad += usize::from(is_bad);
         if !args.store.json {
             output::line(line)?;
         }
@@ -101,21 +96,31 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     if args.store.json {
         output::json(&results)?;
     }
-    if args.all {
-        opened.for_reading().warn_of_later_data().await;
-        warn_of_unknown_runs(&timelines);
+    if args.all && !Box::pin(runs::are_intact(&opened)).await? {
+        logs.push(LogState::Failed);
     }
     let count = results.len();
     ensure!(
         bad == 0,
         "{bad} of {count} backups failed verification; keep the others and inspect these"
     );
-    if args.all
-        && let Some(folder) = opened.reader.source().skipped_folders().first()
-    {
-        bail!("the folder {folder} cannot be read, so it was not verified");
+    let (skipped, own) = (opened.reader.source().skipped_folders(), timelines.keys().next());
+    let own = own.map(ArchivePath::folder).transpose()?;
+    if !is_named || own.is_some_and(|own| skipped.iter().any(|it| it.below(&own).is_some())) {
+        check_folders(&opened, "verified")?;
     }
     check_logs(&logs, args.change_log)
+}
+
+async fn select(opened: &OpenStore, args: &VerifyArgs) -> anyhow::Result<Vec<Arc<Backup>>> {
+    let backups = match &args.id {
+        Some(id) => vec![opened.for_reading().backup(id).await?],
+        None => opened.reader.catalog().await?.backups,
+    };
+    if backups.is_empty() {
+        bail!("{}; nothing was verified", opened.reader.source().why_empty().await);
+    }
+    Ok(backups)
 }
 
 fn check_logs(logs: &[LogState], is_log_required: bool) -> anyhow::Result<()> {
@@ -135,66 +140,55 @@ fn check_logs(logs: &[LogState], is_log_required: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn verify(opened: &OpenStore, backup: &Backup, args: &VerifyArgs) -> anyhow::Result<Finding> {
+/// A problem with an object beside a backup's data. It does not mark the backup, whose data can still be restored.
+struct Problem {
+    /// Its name in JSON.
+    field: &'static str,
+    part: &'static str,
+    error: archive::Error,
+}
+
+async fn verify(
+    opened: &OpenStore,
+    backup: &Backup,
+    args: &VerifyArgs,
+) -> anyhow::Result<(Finding, Vec<Problem>)> {
+    let (store, Backup { archive, id, .. }) = (&opened.store, backup);
     let spool = spool(args)?;
-    let bar = Bar::new(&backup.id.to_string(), opened.is_quiet);
+    let bar = Bar::new(&id.to_string(), opened.is_quiet);
     let on_progress = |received, total| bar.bytes(received, total);
-    let (finding, unrecorded) =
-        verification::check(&opened.store, &backup.archive, backup.id, spool, &on_progress).await;
-    if let Some(error) = unrecorded {
-        bar.clear();
-        warn_of_unrecorded(&error);
+    let (finding, unrecorded) = verification::check(store, archive, *id, spool, &on_progress).await;
+    drop(bar);
+    unrecorded.iter().for_each(warn_of_unrecorded);
+    let is_plain =
+        backup.encryption.is_none() && !archive.uid().starts_with(FileSource::UID_PREFIX);
+    if is_plain || !matches!(finding, Finding::Good { .. }) {
+        return Ok((finding, Vec::new()));
     }
-    Ok(finding)
-}
-
-/// The bytes of an imported file can be intact although its data is doubtful.
-async fn warn_of_file(opened: &OpenStore, backup: &Backup) {
-    if !backup.archive.uid().starts_with(FileSource::UID_PREFIX) {
-        return;
-    }
-    match opened.reader.source().manifest(&backup.archive, backup.id).await {
-        Ok(committed) => {
-            let file = committed.manifest.file.into_valid();
-            file.and_then(|file| file.caveat()).iter().for_each(output::warn);
+    let checking = async {
+        let manifest = opened.reader.source().manifest(archive, *id).await?.manifest;
+        // The bytes of an imported file can be intact although its data is doubtful.
+        manifest.file.valid().and_then(ImportedFile::caveat).iter().for_each(output::warn);
+        let escrow = escrowed(&**store, archive, *id, manifest.encryption.valid()).await.err();
+        let files = attachments::read(&**store, &manifest).await;
+        if let Some(text) = files.iter().flatten().find_map(Files::problem) {
+            output::warn(format!("backup {id} lacks attachments: {text}"));
         }
-        Err(error) => {
-            output::warn(format!("cannot read the manifest of {} again: {error}", backup.id));
-        }
-    }
-}
-
-/// A failure does not mark the backup, because the cluster's key still restores it.
-async fn check_escrow(opened: &OpenStore, backup: &Backup) -> archive::Result<()> {
-    if backup.encryption.as_ref().is_none_or(|it| it.escrow.is_none()) {
-        return Ok(());
-    }
-    let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
-    let encryption = committed.manifest.encryption.valid();
-    crate::copy::escrowed(&*opened.store, &backup.archive, backup.id, encryption).await.map(drop)
-}
-
-struct AttachmentProblem {
-    text: String,
-    /// False for attachments that are only absent, as in a copy that an earlier release has made.
-    is_failure: bool,
-}
-
-/// No problem marks the backup, because its data can still be restored.
-async fn check_attachments(opened: &OpenStore, backup: &Backup) -> Option<AttachmentProblem> {
-    backup.attachments.as_ref()?;
-    let reading = async {
-        let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
-        attachments::read(&*opened.store, &committed.manifest).await
+        // Retention deletes the manifest first, so this shows whether it has deleted those objects.
+        store.head(&archive.manifest(*id)?).await?;
+        let found = [
+            ("escrowProblem", "with an escrow key", escrow),
+            ("attachmentProblem", "its attachments", files.err()),
+        ];
+        Ok(found
+            .into_iter()
+            .filter_map(|(field, part, it)| Some(Problem { field, part, error: it? })))
     };
-    let (text, is_failure) = match reading.await {
-        Ok(files) => (files?.problem()?, false),
-        Err(error @ archive::Error::NotFound(_)) => {
-            (format!("{error}; `copy` adds it if another store has it"), false)
-        }
-        Err(error) => (error.to_string(), true),
-    };
-    Some(AttachmentProblem { text, is_failure })
+    Ok(match checking.await {
+        Ok(problems) => (finding, problems.collect()),
+        Err(archive::Error::NotFound(_)) => (Finding::Removed, Vec::new()),
+        Err(error) => (error.into(), Vec::new()),
+    })
 }
 
 /// Opening the file checks it.

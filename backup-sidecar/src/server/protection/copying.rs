@@ -10,7 +10,7 @@ use api::sidecar_protocol::evidence::OnlyInCopy;
 use archive::deleting::retention;
 use archive::formats::keyed::Keyed;
 use archive::{Error, Result};
-use archive_reader::{Backup, Catalog};
+use archive_reader::{Backup, Catalog, Inventory};
 use jiff::{SignedDuration, Timestamp};
 use prometheus_client::registry::Registry;
 use tokio::sync::mpsc;
@@ -261,6 +261,7 @@ impl Copying {
             keep_log,
             locks: Locks::default(),
             attachments: CheckedAttachments::default(),
+            listed: Inventory::default(),
         });
         let outcome = Box::pin(copier.round(&mut done)).await;
         self.logged_until = done.logged_until;

@@ -275,9 +275,10 @@ impl<'a> Survey<'a> {
             retention: Some(self.copy_retention),
             // `RetiredArchives::expire` deletes the change log of a retired archive, so this copier does not.
             keep_log: None,
-            // These two remember what the copier has already checked, and start empty.
+            // These remember what the copier has already checked, and start empty.
             locks: Locks::default(),
             attachments: CheckedAttachments::default(),
+            listed: Inventory::default(),
         };
         Box::pin(copier.round(&mut Summary::default())).await
     }
@@ -318,7 +319,7 @@ fn has_stopped(
     let silence_before_backup = stored.duration_since(written);
     let silence = silence_before_backup + now.duration_since(backup.id.start());
     let may_be_logging = !inventory.runs_of(other).is_empty() && silence < LOG_SILENCE;
-    // These are the doubts for which `--strict` refuses the backup.
+    // These are the doubts for which a restore refuses the backup.
     let doubts = later(&Held::of_backup(backup), slice::from_ref(inventory));
     !silence_before_backup.is_negative()
         && !may_be_logging

@@ -45,8 +45,9 @@ async fn keys_in_the_v2_store_are_reported_by_every_writer() {
     let url = &scene.cluster.members[0].place.client_url;
     let warns = async || {
         let run = scene.archive.run(&["once", "--cluster=kv", "--endpoints", url]).await;
-        assert_eq!(run.code, Some(0), "{run:?}");
-        run.stderr.contains("v2 store")
+        assert_eq!(run.code, Some(run.stderr.contains("v2 store").into()), "{run:?}");
+        assert!(scene.archive.ids().await.contains(&run.stdout.trim().to_owned()), "{run:?}");
+        run.code == Some(1)
     };
     assert!(!warns().await);
     let mut stream = TcpStream::connect(url.trim_start_matches("http://")).await.unwrap();

@@ -109,9 +109,11 @@ impl Reader {
             Row::Described(backup) => return Ok(Some(backup)),
         };
         let known = self.known().get(&(listed.archive.clone(), listed.id)).cloned();
-        // A manifest that was overwritten is read again.
-        let known =
-            known.filter(|it| it.listed.as_ref().is_none_or(|it| it.committed == listed.committed));
+        // A manifest that was overwritten is read again. So is one without data, which retention may be deleting.
+        let known = known.filter(|it| {
+            let is_same = it.listed.as_ref().is_none_or(|it| it.committed == listed.committed);
+            is_same && listed.stored_size.is_some()
+        });
         let backup = match known {
             Some(known) if known.listed.as_ref() == Some(&listed) => return Ok(Some(known)),
             Some(known) => Backup::clone(&known),

@@ -1,6 +1,6 @@
 //! Verifies the change log that leads to a backup, and the one after it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use archive::choosing::timeline::Timeline;
@@ -9,18 +9,14 @@ use archive_reader::{Backup, Catalog, Error, LogFinding};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::unrecorded::warn_of_unrecorded;
+use super::{VerifyArgs, unrecorded::warn_of_unrecorded};
 use crate::cli::commands::history::is_stale;
 use crate::reading::opened::{OpenStore, temporary_folder};
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 
-/// The flags of `verify` that say how much of the log is checked.
-#[derive(Clone, Copy)]
-pub(super) struct Extent {
-    pub(super) all: bool,
-    pub(super) change_log: bool,
-}
+/// How often the log after a backup is read while merging and retention keep changing it.
+const MAX_ATTEMPTS: u32 = 10;
 
 /// The result for a part of the change log.
 #[derive(Clone, Debug, Serialize)]
@@ -64,11 +60,11 @@ pub(super) async fn log_of(
     opened: &OpenStore,
     backup: &Backup,
     replaced: Option<Timestamp>,
-    extent: Extent,
+    args: &VerifyArgs,
     timelines: &mut BTreeMap<ArchivePath, Timeline>,
 ) -> (Option<LogResult>, Option<LogResult>) {
     let bar = Bar::new("reading the change log", opened.is_quiet);
-    let mut attempts = 0..2;
+    let (mut attempts, mut failed) = (0, None);
     loop {
         // A backup that was marked as damaged has just been found good, so it is listed again.
         if !timelines.contains_key(&backup.archive) || !backup.is_good() {
@@ -78,22 +74,35 @@ pub(super) async fn log_of(
             }
         }
         let Some(timeline) = timelines.get(&backup.archive) else { return (None, None) };
-        let before = if extent.change_log {
-            Some(before(opened, timeline, backup, &bar).await)
-        } else {
-            None
-        };
-        let after = after(opened, timeline, backup, replaced, extent, &bar).await.transpose();
+        // A listing during a merge can miss pieces, so a failure counts only once it has happened twice, and no merge or
+        // deletion can explain it.
+        if let Some((earlier, results)) = failed.take()
+            && attempts > 1
+            && objects(timeline).is_superset(&earlier)
+        {
+            return results;
+        }
+        let before =
+            if args.change_log { Some(before(opened, timeline, backup, &bar).await) } else { None };
+        let after = after(opened, timeline, backup, replaced, args, &bar).await.transpose();
         let [before, after] =
             [before, after].map(|it| it.map(|it| it.unwrap_or_else(LogResult::from)));
-        // Pieces are merged and backups are pruned while this runs.
-        if before.iter().chain(&after).all(|it| it.found != LogState::Unknown)
-            || attempts.next().is_none()
+        attempts += 1;
+        let mut found = before.iter().chain(&after).map(|it| it.found);
+        if attempts == MAX_ATTEMPTS || found.all(|it| matches!(it, LogState::Good | LogState::None))
         {
             return (before, after);
         }
+        failed = Some((objects(timeline), (before, after)));
         timelines.remove(&backup.archive);
     }
+}
+
+/// The names of the backups and pieces.
+fn objects(timeline: &Timeline) -> BTreeSet<String> {
+    let pieces = timeline.logs.iter().flat_map(|log| &log.runs).flat_map(|run| &run.pieces);
+    let backups = timeline.snapshots.iter().map(|it| it.id.to_string());
+    pieces.map(|it| it.name.to_string()).chain(backups).collect()
 }
 
 async fn timeline(opened: &OpenStore, archive: &ArchivePath) -> archive::Result<Timeline> {
@@ -128,7 +137,7 @@ async fn after(
     timeline: &Timeline,
     backup: &Backup,
     replaced: Option<Timestamp>,
-    extent: Extent,
+    args: &VerifyArgs,
     bar: &Bar,
 ) -> anyhow::Result<Option<LogResult>> {
     if timeline.logs.iter().all(|log| log.runs.is_empty()) {
@@ -136,7 +145,7 @@ async fn after(
     }
     let reader = &opened.reader;
     let Some(found) =
-        reader.verify_log(timeline, backup, extent.all, temporary_folder()?.path()).await?
+        reader.verify_log(timeline, backup, args.all, temporary_folder()?.path()).await?
     else {
         return Ok(None);
     };
@@ -149,7 +158,7 @@ async fn after(
         return Ok(Some(LogResult { found: LogState::Failed, message }));
     }
     // Up to the next backup, that one's comparison rebuilds the log.
-    if extent.change_log && !found.ends_at_backup {
+    if args.change_log && !found.ends_at_backup {
         reader
             .rebuild_to_end(timeline, backup, temporary_folder()?.path(), &|done, all| {
                 bar.bytes(done, all);
@@ -184,19 +193,5 @@ async fn record(opened: &OpenStore, archive: &ArchivePath, found: &LogFinding) {
     };
     if let Err(error) = work.await {
         warn_of_unrecorded(&error);
-    }
-}
-
-/// A run that is not known to belong to any backup is checked with none of them.
-pub(super) fn warn_of_unknown_runs(timelines: &BTreeMap<ArchivePath, Timeline>) {
-    for (archive, timeline) in timelines {
-        let runs = timeline.logs.iter().flat_map(|log| &log.runs);
-        for run in runs.filter(|run| run.info.is_none() && !run.pieces.is_empty()) {
-            output::warn(format!(
-                "run {} of the change log of {archive} was not verified and cannot be restored, because neither its \
-                 run.json nor its first piece can be read",
-                run.id
-            ));
-        }
     }
 }

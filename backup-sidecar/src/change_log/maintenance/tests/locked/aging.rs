@@ -44,6 +44,7 @@ async fn objects_by_day(keys: &Keys, lock: Option<SignedDuration>) -> Vec<[usize
         keep_log: Some(DAY),
         locks: Locks::default(),
         attachments: CheckedAttachments::default(),
+        listed: archive_reader::Inventory::default(),
     };
     let first_run = RunId::new(START, 1);
     let at = Position::begin(first_run, REVISION);
