@@ -36,6 +36,8 @@ storeProxy:
   url: ""
   # Domains, IP addresses and CIDR ranges that are reached directly. A domain includes its subdomains.
   exceptions: []
+  # If the proxy inspects TLS: its CA certificate as PEM text. Every store trusts it in addition to its other CAs.
+  ca: ""
 
 # Other variables, as `etcd-operator --help` lists them, such as CLUSTER_DOMAIN.
 extraEnvVars: []

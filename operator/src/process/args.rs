@@ -82,6 +82,10 @@ pub struct Args {
     #[arg(long, env = "STORE_PROXY_EXCEPTIONS", default_value = "", value_name = "LIST")]
     pub store_proxy_exceptions: String,
 
+    /// The CA certificate of a proxy that inspects TLS, as PEM text. Every store trusts it in addition to its other CAs.
+    #[arg(long, env = "STORE_PROXY_CA", value_name = "PEM", allow_hyphen_values = true)]
+    pub store_proxy_ca: Option<String>,
+
     /// How many restore drills may run at the same time, in all clusters together.
     #[arg(long, env = "CONCURRENT_DRILLS", default_value = "2", value_name = "N")]
     pub concurrent_drills: std::num::NonZeroUsize,

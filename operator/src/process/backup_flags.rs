@@ -9,13 +9,14 @@ use crate::spec::store_proxy::StoreProxy;
 
 /// Checks the flags.
 pub fn check(args: &Args) -> anyhow::Result<BackupDefaults> {
+    let ca = args.store_proxy_ca.as_deref().unwrap_or_default();
     Ok(BackupDefaults {
         namespace: args.lease_namespace.clone(),
         sidecar_image: args.sidecar_image.clone(),
         bucket: bucket(args)?,
         volumes: volumes(&args.pv_provisioner),
         spread: spread(&args.backup_spread)?,
-        proxy: StoreProxy::parse(&args.store_proxy, &args.store_proxy_exceptions)
+        proxy: StoreProxy::parse(&args.store_proxy, &args.store_proxy_exceptions, ca)
             .map_err(anyhow::Error::msg)?,
     })
 }
@@ -89,6 +90,17 @@ mod tests {
         let flags = ["--store-proxy=http://gate:3128", "--store-proxy-exceptions=.svc"];
         assert_eq!(checked(&flags).unwrap().proxy.unwrap().exceptions, [".svc"]);
         assert!(checked(&["--store-proxy=gate:3128"]).is_err());
+    }
+
+    #[test]
+    fn a_proxys_ca_is_a_certificate_without_its_key_and_needs_no_url() {
+        let own = rcgen::generate_simple_self_signed(["gate".to_owned()]).unwrap();
+        let ca = own.cert.pem();
+        assert_eq!(checked(&["--store-proxy-ca", &ca]).unwrap().proxy.unwrap().ca, ca);
+        for text in ["/etc/ca.crt", &(ca + &own.signing_key.serialize_pem())] {
+            let error = checked(&["--store-proxy-ca", text]).unwrap_err().to_string();
+            assert!(error.starts_with("invalid --store-proxy-ca;"), "{error}");
+        }
     }
 
     #[test]

@@ -3,25 +3,33 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use rustls::pki_types::{CertificateDer, pem::PemObject};
 use url::Url;
 
-/// The checked values of `--store-proxy` and `--store-proxy-exceptions`.
+/// The checked values of `--store-proxy` and the flags that go with it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoreProxy {
-    /// It may contain a password.
+    /// It may contain a password. Empty for a transparent proxy.
     pub url: String,
     /// Domains, IP addresses and CIDR ranges that are reached directly.
     pub exceptions: Vec<String>,
+    /// Its CA certificates in PEM. Empty unless it inspects TLS.
+    pub ca: String,
 }
 
 impl StoreProxy {
-    /// `None` if the URL is empty. No error quotes a value, which may contain a password.
-    pub fn parse(url: &str, exceptions: &str) -> Result<Option<Self>, String> {
+    /// `None` without a URL and a CA. No error quotes a value, which may contain a password.
+    pub fn parse(url: &str, exceptions: &str, ca: &str) -> Result<Option<Self>, String> {
         let url = url.trim();
-        if url.is_empty() {
+        if url.is_empty() && ca.is_empty() {
             return Ok(None);
         }
-        if !is_url(url) {
+        let certificates = CertificateDer::pem_slice_iter(ca.as_bytes()).flatten().collect();
+        if !ca.is_empty() && trust::Bundle::new(certificates).is_err() || ca.contains("PRIVATE KEY")
+        {
+            return Err("invalid --store-proxy-ca; set it to PEM text, without a key".into());
+        }
+        if !url.is_empty() && !is_url(url) {
             return Err("invalid --store-proxy; set it to http://HOST:PORT or http://USER:PASSWORD@HOST:PORT, and \
                         percent-encode special characters in the user and the password"
                 .into());
@@ -35,7 +43,7 @@ impl StoreProxy {
                 index + 1
             ));
         }
-        Ok(Some(Self { url: url.to_owned(), exceptions }))
+        Ok(Some(Self { url: url.to_owned(), exceptions, ca: ca.to_owned() }))
     }
 
     /// Whether the URL belongs in a Secret.
@@ -85,7 +93,7 @@ mod tests {
         for url in
             ["http://gate", "https://gate:3128/", "http://[fd00::1]:3128", "http://me:plum%2F@gate"]
         {
-            let proxy = StoreProxy::parse(url, "").unwrap().unwrap();
+            let proxy = StoreProxy::parse(url, "", "").unwrap().unwrap();
             assert_eq!(proxy.url, url);
             assert!(!format!("{proxy:?}").contains("plum"));
         }
@@ -102,7 +110,7 @@ mod tests {
             "http://me:plum x@gate",
             "http://me:plum",
         ] {
-            let error = StoreProxy::parse(url, "").unwrap_err();
+            let error = StoreProxy::parse(url, "", "").unwrap_err();
             assert!(
                 error.starts_with("invalid --store-proxy;") && !error.contains("plum"),
                 "{url}"
@@ -112,12 +120,12 @@ mod tests {
 
     #[test]
     fn an_exception_that_would_never_match_is_refused() {
-        let proxy = StoreProxy::parse("http://gate", " .svc, minio,10.0.0.0/8,,fd00::/8,::1,");
+        let proxy = StoreProxy::parse("http://gate", " .svc, minio,10.0.0.0/8,,fd00::/8,::1,", "");
         let expected = [".svc", "minio", "10.0.0.0/8", "fd00::/8", "::1"];
         assert_eq!(proxy.unwrap().unwrap().exceptions, expected);
         for entry in ["*", "*.example", "minio:9000", "http://minio", "10.0.0.0/33", "a b", "[::1]"]
         {
-            let error = StoreProxy::parse("http://gate", &format!(".svc,{entry}")).unwrap_err();
+            let error = StoreProxy::parse("http://gate", &format!(".svc,{entry}"), "").unwrap_err();
             assert!(error.starts_with("invalid entry 2 "), "{entry}: {error}");
         }
     }

@@ -1,6 +1,6 @@
 //! The CA certificates for stores: those of the system (`SSL_CERT_FILE` and `SSL_CERT_DIR` change them), or those
 //! of the file in `AWS_CA_BUNDLE` or in the setting `ca_bundle`. As in all tools of AWS, that file replaces the
-//! certificates of the system.
+//! certificates of the system. Those of a proxy are added to either.
 
 use std::path::Path;
 
@@ -14,11 +14,16 @@ use rustls::{
 use crate::error::{Error, Result};
 
 pub(super) const VARIABLE: &str = "AWS_CA_BUNDLE";
+/// Holds the certificates themselves. Like `HTTPS_PROXY`, it applies to every store.
+const PROXY_VARIABLE: &str = "ETCD_BACKUP_PROXY_CA";
 
 /// CA certificates in PEM. Not empty, and without invalid certificates, because they cause a panic in the client of
 /// the SDK.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct CaBundle(Vec<String>);
+pub(super) struct CaBundle {
+    certificates: Vec<String>,
+    pub(super) replaces_system: bool,
+}
 
 impl CaBundle {
     /// Reads a file; `name` is the variable or setting with its path. Leaves out invalid certificates: bundles of
@@ -30,19 +35,32 @@ impl CaBundle {
         };
         let text = TextFile::read(file).and_then(TextFile::into_text_lossy);
         let text = text.map_err(|error| problem(&format!("which cannot be read ({error})")))?;
-        let found = Self::of(&text);
-        if found.0.is_empty() { Err(problem("which contains no certificate")) } else { Ok(found) }
+        Self::of(&text).ok_or_else(|| problem("which contains no certificate"))
     }
 
-    fn of(text: &str) -> Self {
+    /// Adds the CA of a proxy that inspects TLS to a store's own bundle, or else to the system's.
+    pub(super) fn with_proxy(own: Option<Self>) -> Result<Option<Self>> {
+        let text = std::env::var_os(PROXY_VARIABLE).filter(|text| !text.is_empty());
+        let Some(text) = text else { return Ok(own) };
+        let mut all = Self::of(&text.to_string_lossy()).ok_or_else(|| {
+            Error::Untrusted(format!("invalid {PROXY_VARIABLE}; set it to the text of a PEM file"))
+        })?;
+        all.replaces_system = own.is_some();
+        all.certificates.extend(own.into_iter().flat_map(|own| own.certificates));
+        Ok(Some(all))
+    }
+
+    fn of(text: &str) -> Option<Self> {
         let mut usable = RootCertStore::empty();
         let all =
             CertificateDer::pem_slice_iter(text.as_bytes()).filter_map(std::result::Result::ok);
-        Self(all.filter(|one| usable.add(one.clone()).is_ok()).map(|one| pem(&one)).collect())
+        let valid = all.filter(|one| usable.add(one.clone()).is_ok());
+        let certificates: Vec<_> = valid.map(|one| pem(&one)).collect();
+        (!certificates.is_empty()).then_some(Self { certificates, replaces_system: true })
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(String::as_str)
+        self.certificates.iter().map(String::as_str)
     }
 }
 
@@ -52,7 +70,8 @@ fn pem(certificate: &CertificateDer<'_>) -> String {
 }
 
 /// How to set a CA bundle.
-const HOW: &str = "with AWS_CA_BUNDLE, or with s3.caSecret in a Cluster";
+const HOW: &str = "with AWS_CA_BUNDLE, or with s3.caSecret in a Cluster; for a proxy that inspects TLS, set the \
+                   chart's storeProxy.ca, or ETCD_BACKUP_PROXY_CA";
 
 /// Makes an error with advice if a connection has failed because of the certificate.
 pub(super) fn refused(address: &str, detail: &str) -> Option<Error> {
@@ -88,14 +107,14 @@ mod tests {
     fn certificates_are_read_as_windows_saves_them_and_bad_ones_are_left_out() {
         let (one, other) = (certificate(), certificate());
         let bad = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-        let plain = CaBundle::of(&format!("{one}{bad}{other}"));
+        let plain = CaBundle::of(&format!("{one}{bad}{other}")).unwrap();
         assert_eq!(plain.iter().count(), 2);
         let windows = format!("\u{FEFF}{one}# mine\n{other}").replace('\n', "\r\n");
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, windows).unwrap();
         assert_eq!(CaBundle::read("AWS_CA_BUNDLE", file.path()).unwrap(), plain);
         let again: String = plain.iter().collect();
-        assert_eq!(CaBundle::of(&again), plain);
+        assert_eq!(CaBundle::of(&again), Some(plain));
     }
 
     #[test]

@@ -240,7 +240,7 @@ fn client(env: &Environment, timeouts: Timeouts) -> Result<ClientOptions> {
     let profile = Profile::read(env, true)
         .unwrap_or_else(|_| Profile { env: env.clone(), ..Profile::default() });
     let Some(ca_bundle) = profile.ca_bundle()? else { return Ok(options) };
-    let mut options = options.with_no_system_certificates(true);
+    let mut options = options.with_no_system_certificates(ca_bundle.replaces_system);
     for one in ca_bundle.iter() {
         let certificate = Certificate::from_pem(one.as_bytes());
         let bad = |error| translate("the store", "reading the CA bundle", error);

@@ -174,17 +174,17 @@ impl Profile {
         self.credentials.check_keys_of(&self.name)
     }
 
-    /// The CA bundle that a variable or the profile names.
+    /// The CA bundle that a variable or the profile names, with the proxy's CA.
     pub(super) fn ca_bundle(&self) -> Result<Option<CaBundle>> {
         let unusable = |error: Unusable| Error::BadInput(error.to_string());
         let (name, file) = match self.env.line(ca_bundle::VARIABLE).map_err(unusable)? {
             Some(file) => (self.env.name(ca_bundle::VARIABLE), file),
             None => match self.get("ca_bundle").map_err(unusable)? {
                 Some(file) => ("ca_bundle of the AWS profile".to_owned(), file),
-                None => return Ok(None),
+                None => return CaBundle::with_proxy(None),
             },
         };
-        CaBundle::read(&name, &at_home(&file)).map(Some)
+        CaBundle::with_proxy(Some(CaBundle::read(&name, &at_home(&file))?))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use archive::stores::{Span, Timeouts};
+use archive::stores::{Span, Timeouts, location::StoreUrl};
 use futures::TryStreamExt;
 use testbed::tls::Front;
 
@@ -91,4 +91,56 @@ async fn the_authority_counts_for_buckets_of_google_too() {
     let authority = front.authority();
     child::run(test, "", &[&google[..], &[("AWS_CA_BUNDLE", text(&authority))]].concat());
     child::run(test, "Untrusted", &google);
+}
+
+/// `SSL_CERT_FILE` stands for the public CAs. Only a store that is trusted can answer that the object is missing.
+#[tokio::test(flavor = "multi_thread")]
+async fn every_store_trusts_a_proxys_ca_in_addition_to_its_others() {
+    let test = "authority::every_store_trusts_a_proxys_ca_in_addition_to_its_others";
+    if let Some(value) = child::inside() {
+        let (url, expected) = value.split_once(' ').unwrap();
+        let head = async {
+            let store = url.parse::<StoreUrl>().unwrap().open(Timeouts::default()).await?;
+            store.head(&key("x")).await
+        };
+        let error = head.await.unwrap_err();
+        return assert!(format!("{}: {error}", error.reason()).contains(expected), "{error}");
+    }
+    let server = Server::start(|_| answer(404, "", "")).await;
+    let (front, other) =
+        tokio::join!(Front::before(&server.endpoint), Front::before(&server.endpoint));
+    let (right, wrong) = (front.authority(), other.authority());
+    let [right_pem, wrong_pem] = [&right, &wrong].map(|it| std::fs::read_to_string(it).unwrap());
+    let (right, wrong) = (text(&right), text(&wrong));
+    let stores = [
+        ("AWS_ENDPOINT_URL", &*front.endpoint),
+        ("GOOGLE_BASE_URL", &front.endpoint),
+        ("GOOGLE_SKIP_SIGNATURE", "true"),
+        ("AZURE_STORAGE_ENDPOINT", &front.endpoint),
+        ("AZURE_STORAGE_ACCOUNT_KEY", "cXVpbmNl"),
+    ];
+    let cases = [
+        (&*right_pem, wrong, "", "NotFound"),
+        (&right_pem, wrong, wrong, "NotFound"),
+        (&wrong_pem, right, "", "NotFound"),
+        (&wrong_pem, wrong, right, "NotFound"),
+        (&wrong_pem, right, wrong, "storeProxy.ca"),
+        ("", wrong, "", "storeProxy.ca"),
+        (right, right, "", "invalid ETCD_BACKUP_PROXY_CA"),
+    ];
+    std::thread::scope(|scope| {
+        for (proxy, public, own, expected) in cases {
+            let cas = [
+                ("ETCD_BACKUP_PROXY_CA", proxy),
+                ("SSL_CERT_FILE", public),
+                ("AWS_CA_BUNDLE", own),
+            ];
+            let variables = [&KEYS[..], &stores, &cas].concat();
+            scope.spawn(move || {
+                for url in ["s3://plums", "gs://plums", "az://testbed/plums"] {
+                    child::run(test, &format!("{url} {expected}"), &variables);
+                }
+            });
+        }
+    });
 }

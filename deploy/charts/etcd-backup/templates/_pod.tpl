@@ -100,6 +100,9 @@ securityContext:
 {{- if contains "@" (toJson $proxy) }}
 - {{ include "etcd-backup.proxyVersion" .storeProxy }}
 {{- end }}
+{{- with and .storeProxy .storeProxy.ca }}
+- {name: ETCD_BACKUP_PROXY_CA, value: {{ include "etcd-backup.proxyCa" . | include "etcd-backup.literal" }}}
+{{- end }}
 {{- range .extraEnvVars }}
 - {{ toJson . }}
 {{- end }}

@@ -15,6 +15,14 @@
 {{- end }}
 {{- end }}
 
+{{- /* Takes the value of `ca`. Linux limits a variable to 128 KiB. */}}
+{{- define "etcd-backup.proxyCa" -}}
+{{- if or (not (contains "-----BEGIN CERTIFICATE-----" .)) (contains "PRIVATE KEY" .) (gt (len .) 100000) }}
+{{- fail "invalid storeProxy.ca; set it to the proxy's own CA certificate as PEM text, without a key, such as with --set-file" }}
+{{- end }}
+{{- . }}
+{{- end }}
+
 {{- /* The variables of the proxy, as a JSON object. The client for etcd ignores them. */}}
 {{- define "etcd-backup.proxyVariables" -}}
 {{- $variables := dict }}
@@ -34,6 +42,7 @@ would then use the proxy too.
 {{- range $name, $value := include "etcd-backup.proxyVariables" . | fromJson }}
 {{- printf "%s=\"%s\" " $name (regexReplaceAllLiteral "//.*@" $value "//${PROXY_LOGIN:?}@") }}
 {{- end }}
+{{- if and . .ca }}ETCD_BACKUP_PROXY_CA="$(cat proxy-ca.crt)" {{ end }}
 {{- end }}
 
 {{- /*

@@ -21,6 +21,9 @@ The commands use the same proxy as the pod. Leave its variables out on a machine
 {{- if contains "@" . }}
 Set the shell variable PROXY_LOGIN to the proxy's USER:PASSWORD, percent-encoded.
 {{- end }}
+{{- if $s.storeProxy.ca }}
+Save the proxy's CA certificate as proxy-ca.crt.
+{{- end }}
 {{- end }}
 {{- with $s.copy.store }}
 If that store is lost, use the second one, with its own credentials: {{ include "etcd-backup.shellWord" . }}

@@ -15,6 +15,14 @@
 {{- end }}
 {{- end }}
 
+{{- /* Takes the value of `ca`. Linux limits a variable to 128 KiB. */}}
+{{- define "etcd-operator.proxyCa" -}}
+{{- if or (not (contains "-----BEGIN CERTIFICATE-----" .)) (contains "PRIVATE KEY" .) (gt (len .) 100000) }}
+{{- fail "invalid storeProxy.ca; set it to the proxy's own CA certificate as PEM text, without a key, such as with --set-file" }}
+{{- end }}
+{{- . }}
+{{- end }}
+
 {{- /* The operator's variables, as a JSON list. */}}
 {{- define "etcd-operator.proxyEnv" -}}
 {{- $env := list }}
@@ -26,6 +34,9 @@
 {{- $env = list (dict "name" "STORE_PROXY" "valueFrom" $source) (include "etcd-operator.proxyVersion" . | fromJson) }}
 {{- end }}
 {{- $env = append $env (dict "name" "STORE_PROXY_EXCEPTIONS" "value" (join "," .exceptions)) }}
+{{- end }}
+{{- with and . .ca }}
+{{- $env = append $env (dict "name" "STORE_PROXY_CA" "value" (include "etcd-operator.proxyCa" .)) }}
 {{- end }}
 {{- toJson $env }}
 {{- end }}

@@ -71,7 +71,7 @@ async fn with_server<T>(
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
         spread: None,
-        proxy: StoreProxy::parse("http://gate:3128", "").unwrap(),
+        proxy: StoreProxy::parse("http://gate:3128", "", "").unwrap(),
     };
     let memory = BackupMemory::new(defaults, watches);
     let cluster = serde_json::from_value(json!({

@@ -279,7 +279,7 @@ async fn a_proxys_password_is_copied_only_for_a_bucket_and_its_change_restarts_t
         (FakeApiServer::default(), "/api/v1/namespaces/shop/secrets/orders-backup-proxy");
     let (client, _server) = table.serve();
     let version = async |policy: &Value, url: &str| {
-        let ((cluster, backup), proxy) = (cluster(policy), StoreProxy::parse(url, "").unwrap());
+        let ((cluster, backup), proxy) = (cluster(policy), StoreProxy::parse(url, "", "").unwrap());
         let secrets = SidecarSecrets::new(&client, &cluster);
         let ready = secrets.ensure(&backup, "ops", proxy.as_ref(), clock::now()).await;
         ready.unwrap().access.settings_version

@@ -25,6 +25,7 @@ pub fn env(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<EnvVar> {
     let Some(proxy) = mode.proxy.as_ref().filter(|_| uses_bucket(backup)) else {
         return Vec::new();
     };
+    let ca = (!proxy.ca.is_empty()).then(|| value("ETCD_BACKUP_PROXY_CA", &proxy.ca));
     let url = |name| {
         if proxy.has_login() {
             from_secret(name, &mode.proxy_secret, URL_KEY)
@@ -33,5 +34,6 @@ pub fn env(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<EnvVar> {
         }
     };
     let direct: Vec<_> = proxy.exceptions.iter().map(String::as_str).chain([LOCAL]).collect();
-    vec![url("HTTPS_PROXY"), url("HTTP_PROXY"), value("NO_PROXY", &direct.join(","))]
+    let route = [url("HTTPS_PROXY"), url("HTTP_PROXY"), value("NO_PROXY", &direct.join(","))];
+    route.into_iter().filter(|_| !proxy.url.is_empty()).chain(ca).collect()
 }

@@ -151,8 +151,22 @@ fn a_proxy_adds_three_variables_to_the_pods_that_use_a_bucket_and_changes_nothin
                     store::value("NO_PROXY", direct),
                 ]);
             }
-            let proxy = StoreProxy::parse("http://gate:3128", ".svc").unwrap();
+            let proxy = StoreProxy::parse("http://gate:3128", ".svc", "").unwrap();
             assert_eq!(pod(&SidecarMode { proxy, ..mode }), expected, "{policy}");
+        }
+    }
+}
+
+#[test]
+fn a_proxys_ca_reaches_the_sidecar_and_the_restore_server() {
+    let (_, cluster, backup) = read(&in_s3());
+    let ca = rcgen::generate_simple_self_signed(["gate".to_owned()]).unwrap().cert.pem();
+    for (url, others) in [("http://gate:3128", 3), ("", 0)] {
+        for mode in [SidecarMode::backup(&cluster), SidecarMode::restore(&cluster, None)] {
+            let mode = SidecarMode { proxy: StoreProxy::parse(url, "", &ca).unwrap(), ..mode };
+            let mut env = container::sidecar(&mode, &backup, "sidecar:1").env.unwrap();
+            env.retain(|it| it.name.contains("PROXY"));
+            assert_eq!(env[others..], [store::value("ETCD_BACKUP_PROXY_CA", &ca)]);
         }
     }
 }
@@ -161,7 +175,7 @@ fn a_proxy_adds_three_variables_to_the_pods_that_use_a_bucket_and_changes_nothin
 fn a_proxys_password_is_in_no_deployment() {
     let (_, cluster, backup) = read(&in_s3());
     for mode in [SidecarMode::backup(&cluster), SidecarMode::restore(&cluster, None)] {
-        let proxy = StoreProxy::parse("http://me:plum@gate:3128", "").unwrap();
+        let proxy = StoreProxy::parse("http://me:plum@gate:3128", "", "").unwrap();
         let mode = SidecarMode { proxy, ..mode };
         let text = json!(deployment(&cluster, &mode, &backup, &versions(None), "sidecar:1", None));
         let text = text.to_string();

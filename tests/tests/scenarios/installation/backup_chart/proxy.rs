@@ -10,6 +10,8 @@ use super::super::values::object;
 use super::{POD, at, named, pods, render, variable};
 
 const URL: &str = "http://me:plum@gate:3128";
+const CA: &str = "# me@example.com\n-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+const STEPS: &str = "/metadata/annotations/etcd.coreos.com~1restore-steps";
 
 fn values(url: &str, exceptions: &[&str]) -> Value {
     json!({"storeProxy": {"url": url, "exceptions": exceptions}})
@@ -45,8 +47,7 @@ async fn the_proxy_reaches_the_pods_and_the_restore_steps_which_lack_its_passwor
         is_from_secret(&objects, pod, "HTTP_PROXY")?;
         assert_eq!(variable(pod, "NO_PROXY"), exceptions);
     }
-    let pointer = "/metadata/annotations/etcd.coreos.com~1restore-steps";
-    let steps = at(object(&objects, "Deployment")?, pointer).as_str().context("no steps")?;
+    let steps = at(object(&objects, "Deployment")?, STEPS).as_str().context("no steps")?;
     ensure!(!steps.contains("plum") && steps.contains("s3://backups"), "{steps}");
     for (_, command) in commands(steps) {
         let has_proxy = command.starts_with(r#"HTTPS_PROXY="http://${PROXY_LOGIN:?}@gate:3128" "#);
@@ -66,12 +67,34 @@ async fn the_proxy_reaches_the_pods_and_the_restore_steps_which_lack_its_passwor
 }
 
 #[tokio::test]
+async fn the_proxys_ca_reaches_the_pods_and_the_restore_steps() -> Result<()> {
+    for url in ["http://gate:3128", ""] {
+        let own = json!({"storeProxy": {"url": url, "ca": CA}});
+        let objects = render_operator(&own).await?;
+        assert_eq!(variable(at(object(&objects, "Deployment")?, POD), "STORE_PROXY_CA"), CA);
+        let objects = render(&own).await?;
+        for pod in pods(&objects)? {
+            assert_eq!(variable(pod, "ETCD_BACKUP_PROXY_CA"), CA);
+        }
+        let steps = at(object(&objects, "Deployment")?, STEPS).as_str().context("no steps")?;
+        ensure!(steps.contains("as proxy-ca.crt.") && !steps.contains("PROXY_LOGIN"), "{steps}");
+        for (_, command) in commands(steps) {
+            let has_ca = command.contains(r#"ETCD_BACKUP_PROXY_CA="$(cat proxy-ca.crt)" etcd-"#);
+            assert_eq!(has_ca, command.contains("s3://backups"), "{command}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn both_charts_refuse_a_bad_proxy_without_showing_its_password() -> Result<()> {
     for (own, sentence) in [
         (values("me:plum@gate:3128", &[]), "invalid storeProxy.url"),
         (values("http://me:plum/x@gate", &[]), "invalid storeProxy.url"),
         (values("http://me:plum@gate:70000", &[]), "invalid storeProxy.url"),
         (values(URL, &[".svc", "minio:9000"]), "invalid entry 2 in storeProxy.exceptions"),
+        (json!({"storeProxy": {"ca": "ca.crt"}}), "invalid storeProxy.ca"),
+        (json!({"storeProxy": {"ca": format!("{CA}PRIVATE KEY plum")}}), "invalid storeProxy.ca"),
     ] {
         for outcome in [render(&own).await, render_operator(&own).await] {
             let error = format!("{:#}", outcome.err().with_context(|| own.to_string())?);

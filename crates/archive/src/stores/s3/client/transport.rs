@@ -54,7 +54,8 @@ impl Transport {
 /// The default client of the SDK, but with this CA bundle and proxy.
 fn client(ca_bundle: Option<&CaBundle>, proxy: ProxyConfig) -> SharedHttpClient {
     let store = ca_bundle.map_or_else(TrustStore::default, |ca_bundle| {
-        ca_bundle.iter().fold(TrustStore::empty(), TrustStore::with_pem_certificate)
+        let system = TrustStore::empty().with_native_roots(!ca_bundle.replaces_system);
+        ca_bundle.iter().fold(system, TrustStore::with_pem_certificate)
     });
     HttpClientBuilder::new().build_with_connector_fn(move |settings, components| {
         let mut connector =
