@@ -25,7 +25,7 @@ pub struct LaterData {
     pub stores: Option<Answer>,
     /// What keeps `ifNoBackup` from restoring the running cluster; `None` without an answer.
     pub other_data: Option<Vec<Data>>,
-    /// What keeps `export --strict` from choosing it, which includes `other_data`; `None` without an answer.
+    /// What keeps `export` from choosing it, which includes `other_data`; `None` without an answer.
     pub export_obstacles: Option<Vec<Data>>,
     /// The sidecar has been asked for those two, and this process still awaits its first answer.
     pub is_pending: bool,

@@ -27,7 +27,7 @@ pub(super) async fn other_data(
     let includes_export = parameters.flag("export")?;
     let stores = api.stores(&parameters)?;
     let mut rivals = Box::pin(branches::other_data(stores)).await?;
-    // These entries stop `export --strict`, but not `ifNoBackup`.
+    // These entries stop `export`, but not `ifNoBackup`.
     rivals.retain(|rival| includes_export || !rival.only_for_export);
     json(StatusCode::OK, &rivals)
 }

@@ -48,7 +48,6 @@ pub(crate) fn command_for(
     } else if has_credentials {
         words.push("--with-store-credentials");
     }
-    words.push("--strict");
     Some(format!("{} | kubectl apply --server-side -f -", shlex::try_join(words).ok()?))
 }
 
@@ -126,7 +125,7 @@ mod tests {
         assert_eq!(
             command(policy.clone(), drill::COPY).unwrap(),
             "etcd-backup-sidecar export --store 's3://far/a/b?endpoint=http://weed:8333&region=eu' --namespace shop \
-             --cluster kv --escrow-key escrow.txt --key-id e9be --with-store-credentials --strict | kubectl apply \
+             --cluster kv --escrow-key escrow.txt --key-id e9be --with-store-credentials | kubectl apply \
              --server-side -f -"
         );
         assert_eq!(command(policy, drill::FIRST), None, "a volume is lost with its Kubernetes");
@@ -134,8 +133,7 @@ mod tests {
         let mut policy = json!({"storageType": "GCS", "gcs": {"bucket": "near"}});
         assert_eq!(command(policy.clone(), drill::FIRST), None);
         policy["encryption"] = json!({"keySecret": "own"});
-        let expected =
-            "--store gs://near --namespace shop --cluster kv --key-file key.txt --strict |";
+        let expected = "--store gs://near --namespace shop --cluster kv --key-file key.txt |";
         assert!(command(policy, drill::FIRST).unwrap().contains(expected));
     }
 }

@@ -37,7 +37,7 @@ pub struct Data {
 pub struct Rival {
     #[serde(flatten)]
     pub data: Data,
-    /// It stops `export --strict`, but not `ifNoBackup`. Such entries are sent only for `?export=true`.
+    /// It stops `export`, but not `ifNoBackup`. Such entries are sent only for `?export=true`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_for_export: bool,
 }

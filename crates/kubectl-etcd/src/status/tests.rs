@@ -148,7 +148,7 @@ fn an_encrypted_cluster_shows_its_newest_key_and_the_command_that_rebuilds_it() 
     let expected = "
 Encryption   key new; backups include the Secrets; keep the next line with your escrow key
 Rebuild      etcd-backup-sidecar export --store s3://far --namespace shop --cluster kv --escrow-key escrow.txt \
---key-id new --strict | kubectl apply --server-side -f -
+--key-id new | kubectl apply --server-side -f -
 ";
     assert!(shown(&cluster).contains(expected), "{}", shown(&cluster));
 

@@ -7,7 +7,7 @@ change that section together with them.
 {{- define "etcd-backup.restoreSteps" -}}
 {{- $s := include "etcd-backup.settings" . | fromJson }}
 {{- $store := include "etcd-backup.shellWord" $s.store }}
-{{- $selection := printf "--cluster %s%s --at latest --strict" $s.name (ternary " --key-file key.txt" "" $s.encryption.enabled) }}
+{{- $selection := printf "--cluster %s%s --at latest" $s.name (ternary " --key-file key.txt" "" $s.encryption.enabled) }}
 {{- $_ := set $s "proxyPrefix" (include "etcd-backup.proxyPrefix" $s.storeProxy) }}
 {{- $_ := set $s "fetch" (printf "%setcd-backup-sidecar fetch --store %s --namespace _ %s" $s.proxyPrefix $store $selection) }}
 {{- $_ := set $s "run" (printf "%setcd-restore-init run --from %s %s" $s.proxyPrefix $store $selection) -}}
@@ -85,7 +85,7 @@ Work as root. To try again, start at step 2.
 3. On the first node only, restore beside the present data. This checks the backup, and stops nothing.
    With several nodes, first list all that step 2 has printed: `members=cp-1=https://10.0.0.1:2380,cp-2=...`.
 
-     {{ .run }} --bump-revision auto --data-dir "${data:?}/restored" --name "$name" --initial-cluster "$members" --initial-cluster-token "restored-$(date +%s)"
+     {{ .run }} --data-dir "${data:?}/restored" --name "$name" --initial-cluster "$members" --initial-cluster-token "restored-$(date +%s)"
 
    It prints a command for each other node. Run it there, with `--data-dir "$data/restored"` if that path differs.
 {{- if .proxyPrefix }}
@@ -141,7 +141,7 @@ Work as root. The first server may be any server that runs etcd. To try again, s
 
 2. On the first server, download the data. This checks the backup, and stops nothing.
 
-     {{ .fetch }} --bump-revision auto --force -o /root/{{ .name }}.db
+     {{ .fetch }} --force -o /root/{{ .name }}.db
 
 3. On every server, name its data directory, and stop {{ .preset }}{{ if not $isK3s }} with all pods{{ end }}.
 
@@ -185,7 +185,7 @@ start at step 1.
 
 1. Download the data. This checks the backup, and stops nothing.
 
-     {{ .fetch }} --bump-revision auto --force -o {{ .name }}.db
+     {{ .fetch }} --force -o {{ .name }}.db
 
 2. Wipe etcd on all control-plane nodes. This erases their whole EPHEMERAL partition, so first copy what you need from /var
    with `talosctl cp`, such as local volumes and /var/lib/etcd. Give a new machine the old machine configuration instead.
@@ -213,10 +213,10 @@ start at step 1.
 These steps use etcd's own etcdutl and etcdctl. To try again, start at step 1. They do not apply to Talos, which has
 its own in docs/kubeadm.md and with `preset=talos`.
 
-1. Download the data. This checks the backup, and stops nothing. If it warns of keys with leases, such as locks and leader
-   keys, repeat it with `--skip-leased`, so that a deposed leader does not lead again.
+1. Download the data. This checks the backup, and stops nothing. If a lock or leader key has changed hands since the
+   moment, it asks you to choose. `--skip-leased` keeps a deposed leader from leading again.
 
-     {{ .fetch }} --bump-revision auto --force -o {{ .name }}.db
+     {{ .fetch }} --force -o {{ .name }}.db
 {{- if .attachKeys }}
 
    If you have lost the attached files too, fetch them.

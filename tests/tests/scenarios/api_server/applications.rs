@@ -62,11 +62,11 @@ async fn a_dropped_key_or_version_breaks_lists_until_the_write_is_undone() -> Re
         [("secret/db", "/api/v1/secrets"), ("widget/db", "/apis/example.com/v2/widgets")]
     {
         let args = format!("--deleted {name} -n default {config} --settle-seconds=0");
-        let key =
-            refusal(&live, &format!("{args} --strict"), ["`etcdctl del KEY` for ", ". "]).await?;
+        let key = refusal(&live, &args, ["`etcdctl del KEY` for ", ". "]).await?;
         live.every_type_lists().await?;
 
-        Box::pin(live.plane.put_back(&args, async || Ok(()))).await?.ensure_success()?;
+        let forced = format!("{args} --strict=false");
+        Box::pin(live.plane.put_back(&forced, async || Ok(()))).await?.ensure_success()?;
         until("the type no longer lists", TIMEOUT, async || {
             let listed = live.kubectl(&format!("get --raw={path}?limit=500")).await;
             Ok(Poll::ready_if(listed.is_err(), || format!("{listed:?}")))
@@ -89,9 +89,8 @@ async fn the_advice_brings_back_an_encrypted_namespace_that_was_emptied_first() 
 
     let args = "--deleted namespace/shop";
     refusal(&live, args, ["cannot tell when", "nothing was written"]).await?;
-    let at = refusal(&live, &format!("{args} {config} --strict"), ["To include them, add ", ";"])
-        .await?;
-    live.put_back(&format!("{args} {at} --strict")).await?.ensure_success()?;
+    let at = refusal(&live, &format!("{args} {config}"), ["To include them, add ", ";"]).await?;
+    live.put_back(&format!("{args} {at}")).await?.ensure_success()?;
     ensure!(live.objects("shop").await? == before, "the objects differ");
     live.every_type_lists().await
 }
@@ -122,7 +121,7 @@ async fn the_advice_keeps_the_volume_of_a_claim_that_is_in_use() -> Result<()> {
     live.kubectl("delete pvc data -n default --wait=false").await?;
     live.back_up().await?;
 
-    let args = "--deleted pvc/data -n default --strict";
+    let args = "--deleted pvc/data -n default";
     let patch = refusal(&live, args, ["`kubectl ", "`"]).await?;
     live.kubectl(&patch.replace('\'', "")).await?;
     live.kubectl("delete pod db -n default --force").await?;

@@ -43,9 +43,7 @@ async fn delete_and_put_back(namespaces: &[&str], rounds: u8) -> Result<()> {
         live.back_up().await?;
         let revision = live.plane.revision().await?;
         let put_back = async |namespace: &&str| {
-            live.put_back(&format!("--deleted namespace/{namespace} --strict"))
-                .await?
-                .ensure_success()?;
+            live.put_back(&format!("--deleted namespace/{namespace}")).await?.ensure_success()?;
             Box::pin(live.interrupted_watcher_sees(namespace, revision, 100)).await
         };
         try_join_all(namespaces.iter().map(put_back)).await?;

@@ -1,7 +1,6 @@
 //! An etcd without the operator, whose change log has a failover of Patroni.
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
 use tempfile::TempDir;
 use testbed::{cluster::Cluster, member::Process, programs::Version};
 use tests::command::{command, run};
@@ -84,17 +83,16 @@ impl Failover {
         Ok(())
     }
 
-    /// Restores with `run`, and follows its warning.
+    /// Restores with `run`, and follows its refusal.
     pub(super) async fn restore_with_run(&mut self) -> Result<()> {
         let restore = |flags: &[&str]| {
             let mut restore = self.command("etcd-restore-init")?;
-            restore.args(["run", "--cluster=kv", "--strict", &self.before]).args(flags);
+            restore.args(["run", "--cluster=kv", &self.before]).args(flags);
             restore.arg("--from").arg(self.folder.path());
             anyhow::Ok(restore)
         };
-        let report = run(&mut restore(&["--data-dir=first", "--json"])?, TIMEOUT).await?;
-        let report: Value = serde_json::from_str(&report)?;
-        let message = report.get("message").and_then(Value::as_str).context("no message")?;
+        let refusal = run(&mut restore(&["--data-dir=first"])?, TIMEOUT).await.err();
+        let message = refusal.context("the deposed leader was restored")?.to_string();
         ensure!(message.contains(&format!("gets them back: {LEADER}")), "{message}");
         ensure!(message.contains("--skip-leased"), "{message}");
         let mut second = restore(&["--skip-leased"])?;

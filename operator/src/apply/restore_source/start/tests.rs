@@ -366,7 +366,7 @@ fn a_wait_for_secrets_names_the_backup_the_secrets_and_the_command() {
         "is missing (kv-backup-key)",
         "from your notes in place of KEY_ID",
         "`etcd-backup-sidecar export --store s3://near --namespace shop --cluster kv --uid old --escrow-key \
-         escrow.txt --key-id KEY_ID --secrets-only --strict | kubectl apply --server-side -f -`",
+         escrow.txt --key-id KEY_ID --secrets-only | kubectl apply --server-side -f -`",
     ] {
         assert!(verdict.contains(words), "{verdict}");
     }

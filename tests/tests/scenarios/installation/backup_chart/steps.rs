@@ -47,7 +47,8 @@ async fn the_steps_read_the_backup_before_they_stop_anything_and_end_with_a_chec
         let lines: Vec<_> = commands(&steps).into_iter().map(|(_, line)| line).collect();
         let place =
             |text: &'static str| lines.iter().position(|line| line.contains(text)).context(text);
-        ensure!(place("--at latest --strict --bump-revision auto")? < place(stop)?, "{steps}");
+        let read = place("--at latest --force").or_else(|_| place("--at latest --data-dir"))?;
+        ensure!(read < place(stop)?, "{steps}");
         ensure!(place(check)? + 1 == lines.len(), "{steps}");
         run(command("sh").args(["-nc", &lines.join("\n")]), TIMEOUT).await?;
     }
