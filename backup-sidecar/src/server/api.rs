@@ -88,9 +88,9 @@ impl Api {
             // The backup, revision and time of that moment, or of the last one before it; then `inexact` says why. 404:
             // there is none, or no log of that time.
             .route("/v1/moments/{moment}", get(moments::get))
-            // The same, after reading the backup and the pieces. Optional: `etcdVersion=X`, `allowInexact=true` and
-            // `withoutPasswords=true`. 409: it is inexact, it lacks later passwords, the log is damaged, or etcd X
-            // cannot start on it.
+            // The same, after reading the backup and the pieces. Optional: `etcdVersion=X`, `allowInexact=true`,
+            // `withoutPasswords=true` and `checkLocks=true`. 409: it is inexact, it lacks later passwords, a lock has
+            // changed hands since, the log is damaged, or etcd X cannot start on it.
             .route("/v1/moments/{moment}/check", get(moments::check))
             // The cluster and backup that `spec.restore` (`?for=new-cluster`) or an `EtcdRestore` (`?for=in-place`)
             // means, or why there is none (`api::selection`).

@@ -19,6 +19,7 @@ mod failures;
 mod families;
 mod golden;
 mod live;
+mod locks;
 mod lost;
 mod rivals;
 mod saved;

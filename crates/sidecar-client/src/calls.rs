@@ -195,10 +195,11 @@ impl SidecarClient {
         version: &str,
         allow_inexact: bool,
         without_passwords: bool,
+        check_locks: bool,
     ) -> Result<CheckedPoint, SidecarError> {
         let path = format!(
             "/v1/moments/{moment}/check?uid={uid}&etcdVersion={version}&allowInexact={allow_inexact}\
-             &withoutPasswords={without_passwords}"
+             &withoutPasswords={without_passwords}&checkLocks={check_locks}"
         );
         self.read(Method::GET, &path, None, CHECK).await
     }

@@ -105,6 +105,7 @@ impl DryRun<'_> {
             raised_by: None,
             up_to: None,
             without_passwords: false,
+            skips_leased: false,
         })
     }
 }

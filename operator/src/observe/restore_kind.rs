@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use api::resources::{InPlaceRestoreStatus, status::LastRestoreStatus};
+use api::resources::{ClusterSpec, InPlaceRestoreStatus, status::LastRestoreStatus};
 use planner::{Archive, RestoreCause, RestoreStage, is_all_lost};
 
 use crate::observe::state::ClusterState;
@@ -107,6 +107,17 @@ impl<'a> RestoreKind<'a> {
             }
             Server::ForSpec => spec::restore::key_secret(&spec::source::with_source(object)),
             Server::ForRequest => in_place::key_secret(object, current.restore_request.as_ref()?),
+        }
+    }
+
+    /// Whether the keys with leases are left out. A choice holds only for the data that it was made for.
+    pub fn skips_leased(self, spec: &ClusterSpec) -> bool {
+        match self {
+            Self::InPlace(row) | Self::Repeat(Origin::InPlace(row)) => row.selected.skip_leased,
+            Self::Requested | Self::Repeat(Origin::Requested(_)) => {
+                spec.restore.as_ref().is_some_and(|it| it.skip_leased)
+            }
+            Self::Copy | Self::GivenUp(_) | Self::Waking | Self::Recovery => false,
         }
     }
 

@@ -45,4 +45,6 @@ pub struct RestoreOrigin {
     pub up_to: Option<i64>,
     /// Whether the data is restored also if it had passwords and the backup has none.
     pub without_passwords: bool,
+    /// Whether the keys with leases are left out.
+    pub skips_leased: bool,
 }

@@ -85,7 +85,9 @@ fn args(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin) -> Vec<
     ];
     args.extend(common_args(cluster, origin.key_secret.is_some()));
     args.extend([
-        format!("--to={}", up_to(origin)),
+        format!("--at={}", up_to(origin)),
+        // The operator has chosen the data, and has asked the user about any doubt.
+        "--strict=false".to_owned(),
         // This ID is stored in the data directory. After a restart of the pod, a directory with the same ID is used
         // as it is.
         format!("--restore-id={}/{member}/{}", cluster.uid, restored_from(origin)),
@@ -94,6 +96,7 @@ fn args(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin) -> Vec<
     // A recovery takes what is left of the change log, and the report says what is missing.
     args.extend(origin.up_to.is_none().then(|| "--allow-inexact".to_owned()));
     args.extend(origin.without_passwords.then(|| "--without-passwords".to_owned()));
+    args.extend(origin.skips_leased.then(|| "--skip-leased".to_owned()));
     args.push(match origin.raised_by {
         Some(number) => format!("--bump-revision={number}"),
         None => "--keep-revisions".to_owned(),

@@ -91,6 +91,7 @@ fn origin() -> RestoreOrigin {
         raised_by: Some(1_000_000_058),
         up_to: None,
         without_passwords: false,
+        skips_leased: false,
     }
 }
 
@@ -103,6 +104,15 @@ fn data_is_restored_without_its_passwords_only_on_request() {
             restore.args.unwrap().contains(&"--without-passwords".into()),
             without_passwords
         );
+    }
+}
+
+#[test]
+fn keys_with_leases_are_left_out_only_on_request() {
+    for skips_leased in [false, true] {
+        let origin = RestoreOrigin { skips_leased, ..origin() };
+        let args = super::restore_container::container(&cluster(), 4, &origin).args.unwrap();
+        assert_eq!(args.contains(&"--skip-leased".into()), skips_leased);
     }
 }
 

@@ -7,7 +7,7 @@ use etcd::Window;
 use crate::flags::args::{EtcdArgs, ScopeArgs, SourceArgs};
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
-use crate::reading::moment::blocking;
+use crate::reading::moment::{ChoiceArgs, blocking};
 use crate::reading::opened::Opened;
 use crate::terminal::output;
 
@@ -17,6 +17,8 @@ pub(crate) struct UsersArgs {
     #[arg(long, value_name = "MOMENT", value_parser = input::moment)]
     pub at: Option<Target>,
 
+    #[command(flatten)]
+    pub choice: ChoiceArgs,
     #[command(flatten)]
     pub etcd: EtcdArgs,
     #[command(flatten)]
@@ -35,8 +37,8 @@ pub(super) async fn run(args: UsersArgs) -> anyhow::Result<()> {
 }
 
 async fn stored(args: &UsersArgs) -> anyhow::Result<UsersAndRoles> {
-    let opened = Opened::new(&args.store, &args.scope).await?;
-    let mut plan = opened.plan(args.at.unwrap_or_default()).await?;
+    let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
+    let mut plan = opened.plan(args.choice.lenient(args.at.unwrap_or_default())?).await?;
     let mut found =
         UsersAndRoles { auth_enabled: plan.manifest.auth_enabled, ..UsersAndRoles::default() };
     let buckets = &plan.manifest.counts.buckets;

@@ -2,7 +2,7 @@
 
 use api::sidecar_protocol::{CheckedPoint, RestorePoint};
 use archive::choosing::{compatibility, moment::Moment};
-use archive_reader::input;
+use archive_reader::{Destination, Error, Leased, input};
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -48,7 +48,7 @@ pub(super) async fn check(
     target.or_earlier = true;
     let parameters = Parameters::of(query.as_deref());
     let stores = api.stores(&parameters)?;
-    let (plan, archive) = stores.plan_with_store(target, parameters.text("uid")).await?;
+    let (mut plan, archive) = stores.plan_with_store(target, parameters.text("uid")).await?;
     let is_exact_only = !parameters.flag("allowInexact")?;
     if let Some(why) = plan.inexact.as_ref().filter(|_| is_exact_only) {
         return Err(refused("Inexact", format!("{why}; the nearest is {plan}")));
@@ -61,11 +61,22 @@ pub(super) async fn check(
     let folder = archive_reader::ScratchFolder::in_tmpdir().map_err(Failure::internal)?;
     let reader = archive.reader_of(plan.archive.uid());
     let failure = |error| match error {
-        archive_reader::Error::Store(error) => error.into(),
-        archive_reader::Error::Stopped(why) => Failure::later("Interrupted", why),
+        Error::Store(error) => error.into(),
+        Error::Stopped(why) => Failure::later("Interrupted", why),
         error => refused("Unrestorable", error.to_string()),
     };
-    Box::pin(reader.verify_plan(&plan, folder.path())).await.map_err(failure)?;
+    if parameters.flag("checkLocks")? {
+        // Only the database shows who holds the locks. It must not end before any damage.
+        let mut to = Destination::new(folder.path(), false, &|_, _| {});
+        (to.leased, to.pins, plan.target.or_earlier) = (Leased::Check, false, false);
+        let moved = match Box::pin(reader.write_database(&mut plan, &to)).await {
+            Err(error @ Error::Disk { .. }) => Some(format!("cannot check the locks: {error}")),
+            file => file.map_err(failure)?.moved_locks.filter(|it| it.is_certain).map(|it| it.text),
+        };
+        moved.map_or(Ok(()), |why| Err(refused("MovedLocks", why)))?;
+    } else {
+        Box::pin(reader.verify_plan(&plan, folder.path())).await.map_err(failure)?;
+    }
     if !parameters.flag("withoutPasswords")?
         && reader.lacks_later_passwords(&plan).await.map_err(failure)?
     {

@@ -103,6 +103,11 @@ pub struct EtcdRestoreSpec {
     /// data until authentication is switched on again. By default the restore fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_passwords: bool,
+
+    /// True leaves out all leases and their keys, such as locks and leader keys. False gives them back to their former
+    /// holders. If unset, the sidecar builds the database in its /tmp, and the restore fails if one has changed hands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skip_leased: Option<bool>,
 }
 
 /// The state of the restore.
@@ -242,6 +247,10 @@ pub struct SelectedData {
     /// True if the data is not read from the cluster's own backups.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub external: bool,
+
+    /// True if the keys with leases are left out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_leased: bool,
 }
 
 /// A restore in place, as the cluster records it.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use api::resources::{Cluster, EtcdRestore, SelectedData};
+use api::resources::{Cluster, EtcdRestore, EtcdRestoreSpec, SelectedData};
 use api::sidecar_protocol::{Purpose, StoredBackup};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -50,6 +50,12 @@ impl From<SidecarError> for CheckError {
             }
             SidecarError::Refused { reason, message, .. } if reason == "WithoutPasswords" => {
                 Self::Refused(format!("{message}, {NO_PASSWORDS_ADVICE}"))
+            }
+            SidecarError::Refused { reason, message, .. } if reason == "MovedLocks" => {
+                Self::Refused(format!(
+                    "{message}; in another EtcdRestore, set skipLeased: true to leave out all keys with leases, or \
+                     false to restore them (--skip-leased or --skip-leased=false in `kubectl etcd restore`)"
+                ))
             }
             SidecarError::Refused { status, reason, message }
                 if reason == "Damaged" && status != hyper::StatusCode::SERVICE_UNAVAILABLE =>
@@ -120,8 +126,9 @@ pub async fn check(
     // `spec.auth.enabled: false` waives that too, as it does for `spec.restore` and recoveries.
     let accepts_no_passwords = request.spec.without_passwords
         || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(false));
+    let EtcdRestoreSpec { allow_inexact, skip_leased, .. } = request.spec;
     let checked = match server
-        .check(&moment, uid, version, request.spec.allow_inexact, accepts_no_passwords)
+        .check(&moment, uid, version, allow_inexact, accepts_no_passwords, skip_leased.is_none())
         .await
     {
         Err(SidecarError::Refused { reason, message, .. })
@@ -162,7 +169,8 @@ pub async fn check(
         cluster_backups.iter().map(|backup| backup.revision).fold(revision, i64::max)
     };
     // Unlike `pins::pin`, `pinned` only converts the reference to the type that the status uses.
-    Ok(SelectedData { backup: pinned(&backup), revision, message, highest_revision, external })
+    let (backup, skip_leased) = (pinned(&backup), skip_leased == Some(true));
+    Ok(SelectedData { backup, revision, message, highest_revision, external, skip_leased })
 }
 
 /// Whether authentication is on in the newest backup whose manifest can be read. `backups` has only one cluster's,

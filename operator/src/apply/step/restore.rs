@@ -93,6 +93,7 @@ impl StepRunner<'_> {
             raised_by,
             up_to,
             without_passwords: kind.accepts_missing_passwords(self.current),
+            skips_leased: kind.skips_leased(&self.current.cluster.spec),
         };
         let begun = self.create_new_member(number, &MemberStart::Restored(origin)).await;
         self.unless_last_good_template(begun)

@@ -73,3 +73,28 @@ fn a_waking_member_gets_the_key_that_its_sidecar_has() {
     cluster.held_encryption = HeldEncryption::Off;
     assert_eq!(RestoreKind::Waking.key(&current, &cluster), None);
 }
+
+#[test]
+fn keys_with_leases_are_left_out_only_of_the_data_for_which_the_user_chose_that() {
+    let backup = pinned("u-0", "old");
+    let last = json!({"cause": "Manual", "backup": backup, "revision": 42, "time": TIME});
+    let last = serde_json::from_value(last).unwrap();
+    for (in_spec, in_request) in [(true, false), (false, true)] {
+        let spec = json!({"size": 1, "restore": {"backup": "old", "skipLeased": in_spec}});
+        let spec = serde_json::from_value(spec).unwrap();
+        let mut row = row(&backup, false);
+        row["selected"]["skipLeased"] = json!(in_request);
+        let row = serde_json::from_value(row).unwrap();
+        for (kind, expected) in [
+            (RestoreKind::Requested, in_spec),
+            (RestoreKind::Repeat(Origin::Requested(&last)), in_spec),
+            (RestoreKind::InPlace(&row), in_request),
+            (RestoreKind::Repeat(Origin::InPlace(&row)), in_request),
+            (RestoreKind::GivenUp(&row), false),
+            (RestoreKind::Waking, false),
+            (RestoreKind::Recovery, false),
+        ] {
+            assert_eq!(kind.skips_leased(&spec), expected, "{kind:?}");
+        }
+    }
+}

@@ -1,9 +1,10 @@
 //! The other kinds of restore.
 
 use anyhow::{Context, Result, ensure};
+use api::resources::EtcdRestorePhase::Failed;
 use serde_json::{Value, json};
 use tests::localkube::patroni::Release;
-use tests::scenario::in_place::restore;
+use tests::scenario::in_place::{ends, restore, start};
 use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, until};
 
 use super::failover::Failover;
@@ -22,14 +23,7 @@ async fn the_newest_patroni_accepts_the_lower_raft_term_after_run() -> Result<()
 #[ignore = "runs with --all"]
 async fn the_primary_stays_after_fetch_and_etcdutl() -> Result<()> {
     let mut failover = Box::pin(Failover::record(Release::Newest, 3)).await?;
-    let fetch = [
-        "fetch",
-        &failover.before,
-        "--strict",
-        "--skip-leased",
-        "--bump-revision=auto",
-        "--output=kv.db",
-    ];
+    let fetch = ["fetch", &failover.before, "--skip-leased", "--output=kv.db"];
     failover.sidecar(&fetch).await?;
     let mut etcdutl = failover.command("etcdutl")?;
     etcdutl.args(["snapshot", "restore", "kv.db", "--initial-cluster-token=restored"]);
@@ -41,9 +35,9 @@ async fn the_primary_stays_after_fetch_and_etcdutl() -> Result<()> {
 #[ignore = "runs with --all"]
 async fn the_primary_stays_after_a_snapshot_file_is_restored() -> Result<()> {
     let mut failover = Box::pin(Failover::record(Release::Debian, 0)).await?;
-    failover.sidecar(&["fetch", &failover.before, "--output=kv.db"]).await?;
+    failover.sidecar(&["fetch", &failover.before, "--skip-leased=false", "--output=kv.db"]).await?;
     let mut run = failover.command("etcd-restore-init")?;
-    failover.restore(run.args(["run", "--from=kv.db", "--strict", "--skip-leased"])).await?;
+    failover.restore(run.args(["run", "--from=kv.db", "--skip-leased"])).await?;
     Box::pin(failover.pair.judge()).await
 }
 
@@ -51,8 +45,7 @@ async fn the_primary_stays_after_a_snapshot_file_is_restored() -> Result<()> {
 #[ignore = "runs with --all"]
 async fn the_primary_stays_after_put_back() -> Result<()> {
     let mut failover = Box::pin(Failover::record(Release::Debian, 0)).await?;
-    let put_back =
-        ["put-back", &failover.before, "--prefix=/service/", "--strict", "--skip-leased", "--yes"];
+    let put_back = ["put-back", &failover.before, "--prefix=/service/", "--yes"];
     // It exits with 1 if Patroni writes its status at the same moment.
     until("put-back succeeds", TIMEOUT, async || {
         failover.sidecar(&put_back).await.map(Poll::Ready)
@@ -63,13 +56,17 @@ async fn the_primary_stays_after_put_back() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn a_restore_in_place_names_the_leader_key_and_the_primary_returns() -> Result<()> {
+async fn a_restore_in_place_names_the_leader_key_and_the_primary_stays() -> Result<()> {
     on_a_volume("patroni", async |sandbox, store| {
         let backup = store.policy(&json!({"changeLog": {}}));
-        let (cluster, mut pair) = Box::pin(pair_on_a_cluster(sandbox, &backup)).await?;
+        let (_, mut pair) = Box::pin(pair_on_a_cluster(sandbox, &backup)).await?;
         let revision = pair.fail_over().await?;
-        restore(sandbox, "back", json!({"target": {"revision": revision}})).await?;
-        Box::pin(follow_the_message(&cluster, &mut pair)).await
+        start(sandbox, "unasked", json!({"target": {"revision": revision}})).await?;
+        let message = ends(sandbox, "unasked", Failed).await?.message.unwrap_or_default();
+        ensure!(message.contains(LEADER) && message.contains("skipLeased"), "{message}");
+        restore(sandbox, "back", json!({"target": {"revision": revision}, "skipLeased": true}))
+            .await?;
+        Box::pin(pair.judge()).await
     })
     .await
 }

@@ -64,6 +64,10 @@ pub struct RestorePolicy {
     #[serde(default)]
     pub keep_revisions: bool,
 
+    /// Leave out all leases and their keys, such as locks and leader keys, so that no former holder gets one back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_leased: bool,
+
     /// What a new cluster does if no store holds anything under its name: StartEmpty or Wait. With either value,
     /// spec.restore can stay in Git, and restores the latest data whenever the Cluster is recreated.
     ///
