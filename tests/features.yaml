@@ -225,6 +225,7 @@
   code: [crates/kubectl-etcd, operator/src/controllers/etcd_restore, operator/src/apply/restore_source/check.rs]
   features:
     a restore in place and its undo: in_place::a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_write
+    a lock that has changed hands: in_place::a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_write
     refused restores in place: plugin::one_cluster_serves_an_import_the_plugin_and_refused_restores
     the objects of a running API server: in_place::kubernetes::an_api_server_gets_its_objects_back_and_patroni_keeps_its_narrow_access
     the plugin's commands and rights: plugin::one_cluster_serves_an_import_the_plugin_and_refused_restores

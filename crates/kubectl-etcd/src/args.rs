@@ -179,29 +179,38 @@ pub(crate) struct RestoreArgs {
     #[arg(long, group = "source", value_name = "MOMENT", allow_hyphen_values = true)]
     pub at: Option<String>,
 
-    /// The name of a Backup object. Use it to undo a restore. With --at, the ID of a backup instead, which selects
-    /// the history of a revision that was written twice
-    #[arg(long, group = "source", value_name = "NAME")]
+    /// A backup's ID, or the name of a Backup object. Without --at, that backup alone is restored. With --at, the
+    /// restore starts from it, as for a revision that was written twice
+    #[arg(long, group = "source", value_name = "ID")]
     pub backup: Option<String>,
+
+    /// UID of the cluster that was backed up, if several clusters had the name
+    #[arg(long, conflicts_with = "from_file")]
+    pub uid: Option<String>,
 
     /// Upload this snapshot file to the cluster's store, and restore it; - for standard input
     #[arg(long, group = "source", value_name = "FILE", conflicts_with_all = ["at", "backup"])]
     pub from_file: Option<PathBuf>,
 
     /// Create a new cluster with this name, and leave CLUSTER as it is
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["as_name", "without_passwords"])]
+    #[arg(long, value_name = "NAME", conflicts_with = "without_passwords")]
     pub into: Option<String>,
 
-    /// The same as --into. Unlike in kubectl, it does not impersonate a user
-    #[arg(long = "as", value_name = "NAME")]
-    pub as_name: Option<String>,
+    /// Refuse if this may not be the data that you mean. --strict=false accepts all doubts
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub strict: Option<bool>,
+
+    /// Leave out all leases and their keys, such as locks and leader keys. If one has changed hands since the moment,
+    /// you must pass this or --skip-leased=false, which gives it back to its former holder
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub skip_leased: Option<bool>,
 
     /// If that exact state is not stored, use the last one before it
     #[arg(long)]
     pub allow_inexact: bool,
 
     /// Restore data without authentication into a cluster that has it
-    #[arg(long, conflicts_with = "as_name")]
+    #[arg(long)]
     pub without_passwords: bool,
 
     /// Change nothing. Show what would change, or with -o print the manifest
@@ -219,6 +228,13 @@ pub(crate) struct RestoreArgs {
 
     #[command(flatten)]
     pub following: Following,
+}
+
+impl RestoreArgs {
+    /// `None` if the user has not chosen.
+    pub fn skips_leased(&self) -> Option<bool> {
+        self.skip_leased.or(self.strict.filter(|is_strict| !is_strict))
+    }
 }
 
 #[derive(Debug, clap::Args)]

@@ -41,7 +41,8 @@ pub(crate) async fn run(kubernetes: &Kubernetes, verb: &str, args: &SidecarArgs)
     let scope = Box::pin(target.scope(kubernetes)).await?;
     let Translated { mut command, file, encryption_configs } = translated(verb, &words, &scope)?;
     if let Some(snapshot) = file.as_ref().filter(|_| has(&command, "--file")) {
-        deltas::warn(Path::new(snapshot), 0);
+        // `usage` only measures the file, and has no such flag.
+        deltas::check(Path::new(snapshot), verb == "usage" || has(&command, "--allow-inexact"))?;
     }
     let sidecar = Box::pin(target.sidecar(kubernetes)).await?;
     let held = Held::send(&sidecar, &encryption_configs).await?;

@@ -46,7 +46,10 @@ fn main() -> ExitCode {
         runtime.block_on(Box::pin(complete::run(words)))
     } else {
         let words = args::arranged(std::env::args_os());
-        runtime.block_on(Box::pin(run(help::parse(Args::command, args::HELP, words))))
+        let args = help::parse_with_tips(Args::command, args::HELP, words, |flag| {
+            (flag == "--as").then_some("for a new cluster, pass --into; for a user, pass --context")
+        });
+        runtime.block_on(Box::pin(run(args)))
     };
     // A read of standard input cannot be cancelled.
     runtime.shutdown_background();

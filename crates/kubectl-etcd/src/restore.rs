@@ -8,7 +8,7 @@ mod preview;
 mod source;
 mod users;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use api::names::condition;
 use api::resources::status::Phase;
 use api::resources::{Cluster, EtcdRestore, EtcdRestorePhase};
@@ -24,22 +24,23 @@ use crate::target::Target;
 const DRY_RUN: &str = "Nothing was changed. To go ahead, run it again without --dry-run.";
 
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &RestoreArgs) -> Result<()> {
-    if let Some(name) = &args.as_name {
-        output::warn(&format!(
-            "--as names the new cluster {name}, and does not impersonate a user as in kubectl; --into means the same"
-        ));
-    }
     let cluster = match Box::pin(Target::backed_up(kubernetes, &args.cluster)).await? {
         Target::Cluster(cluster) => cluster,
         Target::External(installation) => {
             return Box::pin(external::run(kubernetes, &installation, args)).await;
         }
     };
+    // An operator of 0.1.2 records no release, and its CRDs would silently drop the field.
+    let is_old = cluster.status.as_ref().is_some_and(|it| it.records().release.is_none());
+    if is_old && args.skip_leased == Some(true) {
+        bail!("this operator cannot leave out keys with leases; upgrade it, or omit --skip-leased");
+    }
     let source = Box::pin(Source::find(kubernetes, &cluster, args)).await?;
-    match args.into.as_ref().or(args.as_name.as_ref()) {
+    match &args.into {
         Some(name) => {
-            Box::pin(as_new(kubernetes, manifest::cluster(&cluster, name, &source)?, &source, args))
-                .await
+            let mut new = manifest::cluster(&cluster, name, &source)?;
+            new.spec.restore.get_or_insert_default().skip_leased = args.skip_leased == Some(true);
+            Box::pin(as_new(kubernetes, new, &source, args)).await
         }
         None => Box::pin(in_place(kubernetes, &cluster, &source, args)).await,
     }
@@ -60,7 +61,10 @@ async fn in_place(
             "{}/{name} will be restored in place to {}.",
             kubernetes.namespace, source.description
         ));
-        Box::pin(preview::show(kubernetes, cluster, source)).await;
+        let is_complete = Box::pin(preview::show(kubernetes, cluster, source)).await;
+        if args.skip_leased == Some(true) {
+            output::note("In addition, --skip-leased leaves out every key that had a lease then.");
+        }
         output::note(
             "Clients cannot read or write during the restore. The present data is backed up first, so you can undo it.",
         );
@@ -70,6 +74,10 @@ async fn in_place(
             );
         }
         if args.dry_run.is_some() {
+            ensure!(
+                is_complete,
+                "the preview is incomplete; you can still restore without --dry-run"
+            );
             output::note(DRY_RUN);
             return Ok(());
         }
@@ -81,9 +89,6 @@ async fn in_place(
     output::note(&format!("created EtcdRestore {}", request.name_any()));
     if !args.no_wait {
         request = kubernetes.follow(&request, args.following.timeout, of_restore).await?;
-    }
-    if !args.no_wait {
-        warn_of_lockout(kubernetes.get(&name).await.ok().as_ref());
     }
     if let Some(format) = args.following.output {
         output::object(format, &request)?;
@@ -101,11 +106,12 @@ async fn in_place(
         (_, None) => Ok(()),
         (Some(EtcdRestorePhase::Succeeded), Some(before)) => {
             let changed = Box::pin(changed_users(kubernetes, cluster, before)).await;
+            let outcome = check_clients(kubernetes.get(&name).await.ok().as_ref());
             if args.following.output.is_some() {
                 for line in &changed {
                     output::note(line);
                 }
-                return Ok(());
+                return outcome;
             }
             output::line(&output::plain(&message))?;
             changed.iter().try_for_each(|line| output::line(&output::plain(line)))?;
@@ -114,6 +120,7 @@ async fn in_place(
                 "To undo it: {} restore {name} --backup {undo}",
                 kubernetes.command()
             ))
+            .and(outcome)
         }
         _ => bail!(
             "the restore did not succeed: {message}; see `{} status {name}`",
@@ -149,11 +156,10 @@ async fn changed_users(
 }
 
 /// The data of another cluster may lack the user of this one's clients.
-fn warn_of_lockout(cluster: Option<&Cluster>) {
-    let conditions = cluster.iter().flat_map(|it| &it.status).flat_map(|it| &it.conditions);
-    for refused in conditions.filter(|it| it.reason == condition::reason::CLIENTS_REFUSED) {
-        output::warn(&refused.message);
-    }
+fn check_clients(cluster: Option<&Cluster>) -> Result<()> {
+    let mut conditions = cluster.iter().flat_map(|it| &it.status).flat_map(|it| &it.conditions);
+    let refused = conditions.find(|it| it.reason == condition::reason::CLIENTS_REFUSED);
+    refused.map_or(Ok(()), |it| bail!("the data is restored, but {}", it.message))
 }
 
 fn of_restore(request: &EtcdRestore) -> Progress {
@@ -188,7 +194,7 @@ async fn as_new(
     if !args.no_wait {
         new = kubernetes.follow(&new, args.following.timeout, of_cluster).await?;
     }
-    warn_of_lockout(Some(&new));
+    let outcome = check_clients(Some(&new));
     if let Some(format) = args.following.output {
         output::object(format, &new)?;
     }
@@ -202,7 +208,7 @@ async fn as_new(
         (Some(Phase::Failed), _) | (_, None) => {
             bail!("Cluster {name} does not start: {}; {see}", status.message.unwrap_or_default())
         }
-        _ if args.following.output.is_some() => Ok(()),
+        _ if args.following.output.is_some() => outcome,
         (_, Some(last)) => {
             output::line(&output::plain(&last.message.unwrap_or_default()))?;
             output::line(&format!(
@@ -210,6 +216,7 @@ async fn as_new(
                 api::names::objects::client_service(&name),
                 api::names::ports::CLIENT
             ))
+            .and(outcome)
         }
     }
 }

@@ -198,11 +198,12 @@ pub(crate) async fn input(path: &Path) -> Result<Reader> {
 
 /// The flags that select the backups of exactly this cluster.
 pub(crate) fn scope(cluster: &Cluster) -> [String; 3] {
-    [
-        format!("--cluster={}", cluster.name_any()),
-        format!("--namespace={}", cluster.namespace().unwrap_or_default()),
-        format!("--uid={}", cluster.uid().unwrap_or_default()),
-    ]
+    let (namespace, uid) = (cluster.namespace(), cluster.uid());
+    scope_of(&cluster.name_any(), &namespace.unwrap_or_default(), &uid.unwrap_or_default())
+}
+
+pub(crate) fn scope_of(name: &str, namespace: &str, uid: &str) -> [String; 3] {
+    [format!("--cluster={name}"), format!("--namespace={namespace}"), format!("--uid={uid}")]
 }
 
 fn runs(pod: &Pod, container: &str) -> bool {

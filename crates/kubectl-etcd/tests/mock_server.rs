@@ -8,6 +8,8 @@ mod deletion;
 mod installation;
 #[path = "mock_server/resolve.rs"]
 mod resolve;
+#[path = "mock_server/restore.rs"]
+mod restore;
 
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
@@ -58,39 +60,6 @@ async fn every_command_of_the_page_is_accepted() {
             assert!(code == 1 && output.contains("no terminal to ask on"), "{line}: {output}");
         }
     }
-}
-
-#[tokio::test]
-async fn a_revision_that_was_written_twice_is_restored_from_a_copy_of_the_chosen_history() {
-    for (quirk, source, is_copied) in [
-        (Quirk::TwoHistories, format!("--at 5 --backup {BACKUP}"), true),
-        (Quirk::TwoHistories, format!("--at {BACKUP}"), true),
-        (Quirk::None, format!("--at {BACKUP}"), false),
-    ] {
-        let mock = Mock::start(quirk).await;
-        let (code, output) = mock.run(&format!("restore kv {source} --yes --no-wait")).await;
-        assert!(code == 0 && !output.contains("error"), "{output}");
-        let seen = mock.seen();
-        let fetched = format!(
-            "import read fetch --output=- --cluster=kv --namespace=shop --uid=u --at=5 --backup={BACKUP}"
-        );
-        assert_eq!(seen.contains(&fetched), is_copied, "{seen}");
-        assert_eq!(seen.contains(r#""uid":"copy""#), is_copied, "{seen}");
-        assert_eq!(seen.contains(r#""target":{"revision":5}"#), !is_copied, "{seen}");
-    }
-}
-
-#[tokio::test]
-async fn delta_snapshots_beside_a_local_file_are_named() {
-    let mock = Mock::start(Quirk::None).await;
-    for name in ["Full-00000000-00000005-1", "Incr-00000006-00000009-2"] {
-        std::fs::write(mock.folder.path().join(name), "data").unwrap();
-    }
-    for command in ["keys kv --file", "restore kv --allow-inexact --yes --no-wait --from-file"] {
-        let (code, output) = mock.run(&format!("{command} Full-00000000-00000005-1")).await;
-        assert!(code == 0 && output.contains("reach revision 9,"), "{output}");
-    }
-    assert!(mock.seen().contains("-1 --allow-inexact\nimport read data"), "{}", mock.seen());
 }
 
 #[tokio::test]
@@ -194,11 +163,8 @@ async fn refused_credentials_and_flags_of_kubectl_are_explained() {
     let mock = Mock::start(Quirk::None).await;
     let (code, output) = mock.run("keys kv --server=elsewhere --token plum").await;
     assert!(code == 2 && output.contains("pass --context") && mock.seen().is_empty(), "{output}");
-    for (flag, warns) in [("--as", true), ("--into", false)] {
-        let (code, output) = mock.run(&format!("restore kv --at 5 {flag} admin --dry-run")).await;
-        assert!(code == 0 && output.contains("Cluster admin would be created"), "{output}");
-        assert_eq!(output.contains("does not impersonate"), warns, "{output}");
-    }
+    let (code, output) = mock.run("restore kv --at 5 --as admin").await;
+    assert!(code == 2 && output.contains("pass --into") && mock.seen().is_empty(), "{output}");
 }
 
 struct Mock {
@@ -389,7 +355,7 @@ impl Server {
                 status = json!({"status": "Failure"});
                 String::new()
             }
-            "show" => json!({"revision": 5}).to_string(),
+            "show" => json!({"revision": 5, "backup": BACKUP}).to_string(),
             verb if verb == "import" || command.contains("--file=-") => {
                 let mut input = Vec::new();
                 while let [0, data @ ..] = &receive(socket).await?[..] {

@@ -2,6 +2,7 @@
 
 mod closed_way;
 mod kubernetes;
+pub(crate) mod locks;
 pub(crate) mod refused;
 
 use anyhow::{Context, Result, ensure};
@@ -82,7 +83,12 @@ async fn a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_
                 && keys.iter().all(|it| it.key != b"shop/after")
         );
         ensure!(surroundings(sandbox).await? == objects, "a Service or a Secret has changed");
-        Ok(())
+
+        let choosing = async {
+            let at = Box::pin(locks::a_moved_lock_is_refused(sandbox, &cluster)).await?;
+            Box::pin(locks::it_is_left_out_on_request(sandbox, &cluster, &at)).await
+        };
+        sandbox.feature("a lock that has changed hands", choosing).await
     })
     .await
 }

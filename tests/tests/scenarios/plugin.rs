@@ -11,7 +11,7 @@ use tests::scenario::{Sandbox, TIMEOUT, TestCluster};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use crate::data::{all_keys, filled, in_a_bucket, is_logged};
-use crate::in_place::{has_passwords, refused};
+use crate::in_place::{has_passwords, locks, refused};
 use crate::restore::file::import;
 use crate::shell::{Shell, commands};
 
@@ -178,7 +178,10 @@ async fn a_protected_cluster_is_restored_under_a_new_name_and_from_a_local_file(
             sandbox.plugin(&[&["restore", "kv", "--yes"], source].concat()).await?;
             same(&good, &all_keys(&cluster).await?)?;
         }
-        has_passwords(&cluster).await
+        has_passwords(&cluster).await?;
+
+        let at = Box::pin(locks::a_moved_lock_is_refused(sandbox, &cluster)).await?;
+        Box::pin(locks::a_new_cluster_follows_the_choice(sandbox, &at)).await
     })
     .await
 }

@@ -25,24 +25,27 @@ pub(super) async fn run(
     }
     let steps = installation.restore_steps().filter(|steps| steps.contains(LATEST));
     let steps = steps.context("the Deployment has no restore steps; see `helm get notes`")?;
-    let at = args.at.as_ref().or(args.backup.as_ref()).context("pass --at or --backup")?;
     let sidecar = installation.sidecar(kubernetes).await.context(
         "cannot look up the moment; `helm get notes` prints steps that work without the pod",
     )?;
-    let scope = Box::pin(installation.scope(&sidecar)).await;
-    let moment = Box::pin(Moment::find(&sidecar, &scope, at, args)).await?;
-    let backup = moment.backup.as_ref().context("the pod has named no backup")?;
-    let selection = if moment.is_doubtful {
-        // Naming the backup would settle the doubt for `--strict`, which only the user may do.
-        output::warn(
-            "the steps refuse this data until you choose; pass --backup with the one that you mean",
-        );
-        format!("--at {}", shlex::try_quote(at)?)
-    } else {
-        // Another history may have the same revision.
-        format!("--at {} --backup {backup}", moment.revision)
+    let scope = match &args.uid {
+        Some(uid) => vec![format!("--uid={uid}")],
+        None => Box::pin(installation.scope(&sidecar)).await,
     };
-    let steps = steps.replace(LATEST, &selection);
+    let moment = Box::pin(Moment::find(&sidecar, &scope, args.backup.as_deref(), args)).await?;
+    let backup = moment.backup.as_ref().context("the pod has named no backup")?;
+    // Another history may have the same revision.
+    let mut selection = format!("--at {} --backup {backup}", moment.revision);
+    if let Some(uid) = &args.uid {
+        selection = format!("{selection} --uid {}", shlex::try_quote(uid)?);
+    }
+    let choice = args.skips_leased().map_or_default(|skips| format!(" --skip-leased={skips}"));
+    let filled = |line: &str| {
+        // `fetch` takes that flag only when it writes the database.
+        let choice = if line.contains("--files-to") { "" } else { &choice };
+        line.replace(LATEST, &format!("{selection}{choice}"))
+    };
+    let steps: String = steps.split_inclusive('\n').map(filled).collect();
     if let Some(format) = args.following.output {
         let object = json!({"revision": moment.revision, "backup": backup, "steps": steps});
         return output::object(format, &object);
@@ -59,7 +62,6 @@ fn unsupported(args: &RestoreArgs) -> Option<&'static str> {
     let flags = [
         ("--from-file", args.from_file.is_some()),
         ("--into", args.into.is_some()),
-        ("--as", args.as_name.is_some()),
         ("--without-passwords", args.without_passwords),
         ("--yes", args.yes),
         ("--no-wait", args.no_wait),

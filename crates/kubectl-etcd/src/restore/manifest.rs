@@ -17,6 +17,7 @@ pub(super) fn restore(cluster: &Cluster, source: &Source, args: &RestoreArgs) ->
         cluster_name: cluster.name_any(),
         cluster_uid: cluster.uid(),
         without_passwords: args.without_passwords,
+        skip_leased: args.skips_leased(),
         ..EtcdRestoreSpec::default()
     };
     match &source.data {

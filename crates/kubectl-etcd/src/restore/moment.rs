@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result};
 use jiff::Timestamp;
 use serde::Deserialize;
 
@@ -16,30 +16,26 @@ pub(super) struct Moment {
     pub revision: i64,
     /// The backup from which a restore starts.
     pub backup: Option<String>,
-    /// Whether `--strict` would refuse it.
-    #[serde(default, rename = "doubtful")]
-    pub is_doubtful: bool,
     time: Option<Timestamp>,
     inexact: Option<String>,
 }
 
 impl Moment {
+    /// The sidecar refuses doubtful and inexact data. `backup` is the ID of the one to start from.
     pub async fn find(
         sidecar: &Sidecar<'_>,
         scope: &[String],
-        at: &str,
+        backup: Option<&str>,
         args: &RestoreArgs,
     ) -> Result<Self> {
-        let show = ["show", &format!("--at={at}"), "--around=0", "--allow-inexact", "--json"]
-            .map(str::to_owned);
+        let at = args.at.as_deref().or(backup).context("pass --at or --backup")?;
+        let show = ["show", &format!("--at={at}"), "--around=0", "--json"].map(str::to_owned);
         let mut show = [&show[..], scope].concat();
-        show.extend(args.backup.iter().map(|id| format!("--backup={id}")));
+        show.extend(backup.map(|id| format!("--backup={id}")));
+        show.extend(args.allow_inexact.then(|| "--allow-inexact".to_owned()));
+        show.extend((args.strict == Some(false)).then(|| "--strict=false".to_owned()));
         let moment: Self = sidecar.json(&show, None).await?;
-        match &moment.inexact {
-            Some(why) if args.allow_inexact => output::warn(why),
-            Some(why) => bail!("{why}. To restore {moment}, pass --allow-inexact"),
-            None => {}
-        }
+        moment.inexact.as_deref().into_iter().for_each(output::warn);
         Ok(moment)
     }
 }

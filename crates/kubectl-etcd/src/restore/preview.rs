@@ -36,23 +36,27 @@ struct Changes {
     deletions: usize,
 }
 
-/// A restore is still possible if the comparison fails, so that is only a warning.
-pub(super) async fn show(kubernetes: &Kubernetes, cluster: &Cluster, source: &Source) {
-    match compare(kubernetes, cluster, source).await {
+/// Returns whether the preview is complete. A restore is still possible if it is not.
+pub(super) async fn show(kubernetes: &Kubernetes, cluster: &Cluster, source: &Source) -> bool {
+    let keys = compare(kubernetes, cluster, source).await;
+    match &keys {
         Ok(changes) => changes.lines().iter().for_each(|line| output::note(line)),
         Err(error) => output::warn(&format!("it is not known which keys will change: {error:#}")),
     }
-    match Box::pin(compare_users(kubernetes, cluster, source)).await {
+    let users = Box::pin(compare_users(kubernetes, cluster, source)).await;
+    match &users {
         Ok(lines) => lines.iter().for_each(|line| output::note(line)),
         Err(error) => output::warn(&format!(
             "users, roles and passwords come from the backup, and it is not known which will change: {error:#}"
         )),
     }
+    keys.is_ok() && users.is_ok()
 }
 
 async fn compare(kubernetes: &Kubernetes, cluster: &Cluster, source: &Source) -> Result<Changes> {
     let sidecar = Sidecar::of(kubernetes, cluster).await?;
-    Ok(source.read::<Preview>(&sidecar, &["put-back", "--prefix=", "--json"]).await?.changes)
+    let every_key = "put-back --prefix= --json --skip-leased=false --settle=false --strict=false";
+    Ok(source.read::<Preview>(&sidecar, every_key).await?.changes)
 }
 
 async fn compare_users(

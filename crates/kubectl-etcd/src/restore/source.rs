@@ -65,21 +65,30 @@ impl Source {
         cluster: &Cluster,
         args: &RestoreArgs,
     ) -> Result<Self> {
-        match (&args.at, &args.backup, &args.from_file) {
-            (Some(at), ..) => Box::pin(Self::moment(kubernetes, cluster, at, args)).await,
-            (_, Some(name), _) => Self::backup(&kubernetes.get(name).await?),
-            (.., Some(file)) => Self::file(kubernetes, cluster, file, args).await,
-            _ => bail!("pass --at, --backup or --from-file"),
+        if let Some(file) = &args.from_file {
+            return Self::file(kubernetes, cluster, file, args).await;
         }
+        let (mut scope, mut id) = (sidecar::scope(cluster), args.backup.clone());
+        if let (Some(uid), [.., flag]) = (&args.uid, &mut scope) {
+            *flag = format!("--uid={uid}");
+        }
+        if let Some(name) = args.backup.as_ref().filter(|name| !is_backup_id(name)) {
+            let source;
+            (source, scope, id) = Self::backup(&kubernetes.get(name).await?)?;
+            if args.at.is_none() {
+                return Ok(source);
+            }
+        }
+        Box::pin(Self::moment(kubernetes, cluster, &scope, id.as_deref(), args)).await
     }
 
     /// Runs a command of the sidecar on this data.
     pub async fn read<T: DeserializeOwned>(
         &self,
         sidecar: &Sidecar<'_>,
-        command: &[&str],
+        command: &str,
     ) -> Result<T> {
-        let mut args: Vec<String> = command.iter().map(ToString::to_string).collect();
+        let mut args: Vec<String> = command.split(' ').map(str::to_owned).collect();
         match &self.selector {
             Selector::Flags(flags) => {
                 args.extend_from_slice(flags);
@@ -90,9 +99,7 @@ impl Source {
                     bail!("a dry run reads the snapshot twice, so it needs a file and not a pipe");
                 }
                 args.push("--file=-".to_owned());
-                if *allow_inexact && command.first() == Some(&"put-back") {
-                    args.push("--allow-inexact".to_owned());
-                }
+                args.extend(allow_inexact.then(|| "--allow-inexact".to_owned()));
                 sidecar.json(&args, Some(sidecar::input(path).await?)).await
             }
         }
@@ -101,45 +108,40 @@ impl Source {
     async fn moment(
         kubernetes: &Kubernetes,
         cluster: &Cluster,
-        at: &str,
+        scope: &[String],
+        backup: Option<&str>,
         args: &RestoreArgs,
     ) -> Result<Self> {
-        let scope = sidecar::scope(cluster);
         let sidecar = Sidecar::of(kubernetes, cluster).await?;
-        let moment = Box::pin(Moment::find(&sidecar, &scope, at, args)).await;
+        let moment = Box::pin(Moment::find(&sidecar, scope, backup, args)).await;
         let moment = moment.inspect_err(|error| {
             if let Some(advice) = earlier::advice(cluster).filter(|_| error.is::<Exited>()) {
                 output::note(&advice);
             }
         })?;
-        let revision = moment.revision;
-        let description = moment.to_string();
-        let mut flags: Vec<_> = scope.into_iter().chain([format!("--at={revision}")]).collect();
+        let (revision, description) = (moment.revision, moment.to_string());
+        let mut flags = [scope, &[format!("--at={revision}")]].concat();
         let plain = [&["show".to_owned(), "--around=0".to_owned()], &flags[..]].concat();
-        let backup = match &args.backup {
-            Some(id) => Some(id.as_str()),
+        let is_copied = args.uid.is_some()
+            || args.at.is_some() && backup.is_some()
             // Another history may have the same revision.
-            None if is_backup_id(at) && !sidecar.succeeds(&plain).await? => Some(at),
-            None => None,
-        };
-        let Some(id) = backup else {
+            || args.at.as_deref().is_none_or(is_backup_id) && !sidecar.succeeds(&plain).await?;
+        if !is_copied {
             let data = Data::Revision(revision);
             return Ok(Self { data, description, selector: Selector::Flags(flags) });
-        };
+        }
+        let id = moment.backup.context("the sidecar has named no backup")?;
         flags.push(format!("--backup={id}"));
         let description = format!("{description}, in the history of backup {id}");
-        let data = if args.dry_run.is_some() {
-            output::warn(
-                "the data is not copied in a dry run, so the manifest does not refer to it yet",
-            );
-            Data::Imported { name: imported_name(&cluster.name_any()), uid: None }
-        } else {
-            Box::pin(copy(&sidecar, cluster, &flags)).await?
+        let data = match args.dry_run {
+            Some(_) => not_stored(cluster, args)?,
+            None => Box::pin(copy(&sidecar, cluster, &flags, args)).await?,
         };
         Ok(Self { data, description, selector: Selector::Flags(flags) })
     }
 
-    fn backup(backup: &Backup) -> Result<Self> {
+    /// Also returns the flags that select the backups of its cluster, and its ID.
+    fn backup(backup: &Backup) -> Result<(Self, [String; 3], Option<String>)> {
         let (name, status) = (backup.name_any(), backup.status.clone().unwrap_or_default());
         let (id, uid) = status.id.zip(status.cluster_uid).with_context(|| {
             let why =
@@ -148,11 +150,13 @@ impl Source {
         })?;
         let (of, revision) = (&backup.spec.cluster_name, status.revision.unwrap_or_default());
         let time = status.finish_time.map_or_default(|time| format!(", taken at {}", time.0));
-        Ok(Self {
+        let scope = sidecar::scope_of(of, &backup.namespace().unwrap_or_default(), &uid);
+        let source = Self {
             description: format!("Backup {name} of {of} (revision {revision}{time})"),
-            selector: selecting(of, &backup.namespace().unwrap_or_default(), &uid, &id),
+            selector: selecting(&scope, &id),
             data: Data::Backup(name),
-        })
+        };
+        Ok((source, scope, Some(id)))
     }
 
     async fn file(
@@ -163,15 +167,12 @@ impl Source {
     ) -> Result<Self> {
         let (name, namespace) = (imported_name(&cluster.name_any()), &kubernetes.namespace);
         let input = sidecar::input(path).await?;
+        deltas::check(path, args.allow_inexact)?;
         if args.dry_run.is_some() {
-            deltas::warn(path, 0);
-            output::warn(
-                "the file is not uploaded in a dry run, so the manifest does not refer to it yet",
-            );
             let description = format!("the file {}", path.display());
             let selector =
                 Selector::File { path: path.to_owned(), allow_inexact: args.allow_inexact };
-            return Ok(Self { data: Data::Imported { name, uid: None }, description, selector });
+            return Ok(Self { data: not_stored(cluster, args)?, description, selector });
         }
         let import = import_command(cluster);
         let inexact = args.allow_inexact.then(|| "--allow-inexact".to_owned());
@@ -182,19 +183,36 @@ impl Source {
         let import: Vec<String> = import.into_iter().chain(flag).chain(inexact).collect();
         let Manifest { id, revision, cluster: Owner { uid } } =
             sidecar.json(&import, Some(input)).await?;
-        deltas::warn(path, revision);
         output::note(&format!("stored it as backup {id} of {namespace}/{name}"));
         Ok(Self {
             description: format!("revision {revision} of the file {}", path.display()),
-            selector: selecting(&name, namespace, &uid, &id),
+            selector: selecting(&sidecar::scope_of(&name, namespace, &uid), &id),
             data: Data::Imported { name, uid: Some(uid) },
         })
     }
 }
 
+/// A dry run stores nothing, so its manifest would restore the data of an earlier import.
+fn not_stored(cluster: &Cluster, args: &RestoreArgs) -> Result<Data> {
+    if args.following.output.is_some() {
+        bail!("a manifest cannot refer to this data before it is stored; omit -o or --dry-run");
+    }
+    Ok(Data::Imported { name: imported_name(&cluster.name_any()), uid: None })
+}
+
 /// A manifest cannot select one of two histories. So the data becomes a backup of its own, as a snapshot file does.
-async fn copy(sidecar: &Sidecar<'_>, cluster: &Cluster, flags: &[String]) -> Result<Data> {
-    let fetch = [&["fetch".to_owned(), "--output=-".to_owned()], flags].concat();
+async fn copy(
+    sidecar: &Sidecar<'_>,
+    cluster: &Cluster,
+    flags: &[String],
+    args: &RestoreArgs,
+) -> Result<Data> {
+    let fetch = ["fetch", "--output=-", "--keep-revisions", "--keep-history=false"];
+    let mut fetch = [&fetch.map(str::to_owned), flags].concat();
+    // The operator carries out the choice, but only `fetch` can see whether one is needed.
+    fetch.extend(args.skips_leased().map(|_| "--skip-leased=false".to_owned()));
+    fetch.extend(args.allow_inexact.then(|| "--allow-inexact".to_owned()));
+    fetch.extend(args.without_passwords.then(|| "--without-passwords".to_owned()));
     let (mut writer, reader) = tokio::io::duplex(PIPE_SIZE);
     // Dropping the writer ends the input of `import`.
     let fetching = async move { sidecar.run(&fetch, Input::None, &mut writer).await };
@@ -215,16 +233,15 @@ fn import_command(cluster: &Cluster) -> Vec<String> {
     import
 }
 
-/// An ID begins with a revision of 16 digits and a dash. No time does.
+/// An ID begins with a revision of 16 digits and a dash, unlike a time. It ends with `Z`, unlike an object's name.
 fn is_backup_id(moment: &str) -> bool {
-    moment.split_once('-').is_some_and(|(revision, _)| {
+    moment.strip_suffix('Z').and_then(|it| it.split_once('-')).is_some_and(|(revision, _)| {
         revision.len() == 16 && revision.bytes().all(|digit| digit.is_ascii_hexdigit())
     })
 }
 
-fn selecting(cluster: &str, namespace: &str, uid: &str, id: &str) -> Selector {
-    let flags = [("cluster", cluster), ("namespace", namespace), ("uid", uid), ("at", id)];
-    Selector::Flags(flags.iter().map(|(flag, value)| format!("--{flag}={value}")).collect())
+fn selecting(scope: &[String], id: &str) -> Selector {
+    Selector::Flags([scope, &[format!("--at={id}")]].concat())
 }
 
 /// A file is stored under another name, or it would count as the cluster's newest backup.

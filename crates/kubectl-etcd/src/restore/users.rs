@@ -27,7 +27,7 @@ pub(super) async fn stored(
     source: &Source,
 ) -> Result<UsersAndRoles> {
     let sidecar = Sidecar::of(kubernetes, cluster).await?;
-    source.read(&sidecar, &["users", "--json"]).await
+    source.read(&sidecar, "users --json").await
 }
 
 /// The differences under a heading. Nothing for a cluster that has never had users.

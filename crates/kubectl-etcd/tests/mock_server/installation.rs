@@ -383,14 +383,35 @@ async fn restore_changes_nothing_and_prints_the_steps_with_the_revision() {
     let is_read = |line: &str| line.starts_with("show ") || line.ends_with(' ');
     assert!(seen.lines().all(is_read), "{seen}");
 
-    mock.prepare("exec show", 0, &json!({"revision": 5, "backup": BACKUP, "inexact": "a hole"}));
-    let (code, output) = mock.run("restore prod --at 7").await;
-    assert!(code == 1 && output.contains("pass --allow-inexact"), "{output}");
-    assert!(mock.run("restore prod --at 7 --allow-inexact").await.1.starts_with(&steps));
+    mock.prepare("exec show", 1, &json!(""));
+    assert_eq!(mock.run("restore prod --at 7").await, (1, String::new()));
+    let inexact = json!({"revision": 5, "backup": BACKUP, "inexact": "a hole"});
+    mock.prepare("exec show --allow-inexact", 0, &inexact);
+    let output = mock.run("restore prod --at 7 --allow-inexact").await.1;
+    assert!(output.starts_with(&steps) && output.contains("warning: a hole"), "{output}");
+}
 
-    mock.prepare("exec show", 0, &json!({"revision": 5, "backup": BACKUP, "doubtful": true}));
-    let output = mock.run("restore prod --at '10m ago'").await.1;
-    assert!(output.contains("run --at '10m ago'") && !output.contains(BACKUP), "{output}");
+/// The second steps are those of release 0.1.2.
+#[tokio::test]
+async fn the_steps_get_the_choices_that_the_user_has_made() {
+    for rest in ["", " --strict --bump-revision auto"] {
+        let (mock, mut deployment) = (installed().await, deployment("kubeadm"));
+        deployment["metadata"]["annotations"]["etcd.coreos.com/restore-steps"] =
+            json!(format!("{STEPS}{rest}"));
+        mock.prepare(DEPLOYMENTS, 200, &list(&[deployment]));
+        for (flags, uid, choice) in [
+            ("", "", ""),
+            ("--skip-leased", "", " --skip-leased=true"),
+            ("--strict=false", "", " --skip-leased=false"),
+            ("--uid old", " --uid old", ""),
+        ] {
+            let output = mock.run(&format!("restore prod --at 5 {flags}")).await.1;
+            let at = format!("--at 5 --backup {BACKUP}{uid}");
+            assert!(output.contains(&format!("fetch {at} --files-to")), "{output}");
+            assert!(output.contains(&format!("run {at}{choice}{rest}\n")), "{output}");
+        }
+        assert!(mock.seen().ends_with("--json --uid=old"), "{}", mock.seen());
+    }
 }
 
 #[tokio::test]
