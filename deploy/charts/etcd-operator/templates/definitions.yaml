@@ -2876,6 +2876,11 @@ spec:
                     x-kubernetes-validations:
                     - message: "location must say where the backups are: set exactly one of pv, s3, gcs and azure, such as pv: {claimName: kv-pvc}"
                       rule: "(has(self.pv) ? 1 : 0) + (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1"
+                  skipLeased:
+                    description: >-
+                      Leave out all leases and their keys, such as locks and leader keys, so that no
+                      former holder gets one back.
+                    type: boolean
                   storageType:
                     description: The type of the store in spec.backup, which holds that backup. You can omit it.
                     maxLength: 64
@@ -3762,6 +3767,9 @@ spec:
                           description: The revision whose data is restored.
                           format: int64
                           type: integer
+                        skipLeased:
+                          description: True if the keys with leases are left out.
+                          type: boolean
                       required:
                       - backup
                       - message
@@ -5197,6 +5205,12 @@ spec:
                 x-kubernetes-validations:
                 - message: "location must say where the backups are: set exactly one of pv, s3, gcs and azure, such as pv: {claimName: kv-pvc}"
                   rule: "(has(self.pv) ? 1 : 0) + (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1"
+              skipLeased:
+                description: >-
+                  True leaves out all leases and their keys, such as locks and leader keys. False
+                  gives them back to their former holders. If unset, the sidecar builds the
+                  database in its /tmp, and the restore fails if one has changed hands.
+                type: boolean
               target:
                 description: >-
                   The revision or time to restore, from the cluster's own backups or from
@@ -5377,6 +5391,9 @@ spec:
                     description: The revision whose data is restored.
                     format: int64
                     type: integer
+                  skipLeased:
+                    description: True if the keys with leases are left out.
+                    type: boolean
                 required:
                 - backup
                 - message
