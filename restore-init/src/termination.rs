@@ -99,7 +99,9 @@ fn publish(report: &impl Serialize, log: &Path, json: bool) {
     if log.exists() {
         write(log, &line);
     }
-    if json && let Err(error) = std::io::stdout().write_all(line.as_bytes()) {
+    if json
+        && let Err(error) = telemetry::PrintableJson(std::io::stdout()).write_all(line.as_bytes())
+    {
         eprintln!("the report could not be printed: {error}");
     }
 }

@@ -27,7 +27,14 @@ impl TryFrom<EtcdArgs> for EtcdConnection {
 
     fn try_from(args: EtcdArgs) -> Result<Self, Usage> {
         let Some(config) = own_cluster(&args)? else {
-            warn_of_ignored_discovery(&args);
+            // etcdctl would look up the members in DNS, and so may reach another etcd than this command would.
+            let domain = std::env::var_os("ETCDCTL_DISCOVERY_SRV").unwrap_or_default();
+            if args.endpoints.is_empty() && !domain.is_empty() {
+                let domain = domain.display();
+                return Err(Usage(format!(
+                    "ETCDCTL_DISCOVERY_SRV is not supported; pass a member of {domain} as --endpoints"
+                )));
+            }
             return Self::with_defaults(args, Path::new(KUBEADM));
         };
         let own = Self::of_sidecar(&config, args.user.clone().try_into()?);
@@ -36,18 +43,6 @@ impl TryFrom<EtcdArgs> for EtcdConnection {
             own: args.cert.zip(args.key).or(tls.own),
         });
         Ok(Self { tls, announcement: Some(AnnouncementFile::of_pod()), ..own })
-    }
-}
-
-/// etcdctl would look up the members in DNS, and so may reach another etcd than this command does.
-fn warn_of_ignored_discovery(args: &EtcdArgs) {
-    let domain = std::env::var_os("ETCDCTL_DISCOVERY_SRV").unwrap_or_default();
-    if args.endpoints.is_empty() && !domain.is_empty() {
-        tracing::warn!(
-            "ETCDCTL_DISCOVERY_SRV is not supported, so the etcd on this machine is used; set --endpoints or \
-             ETCDCTL_ENDPOINTS to a member of {}",
-            domain.display()
-        );
     }
 }
 

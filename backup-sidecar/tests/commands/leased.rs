@@ -65,7 +65,7 @@ async fn only_keys_that_changed_hands_are_named() {
             "{why}"
         );
         for flag in ["--skip-leased=false", "--strict=false"] {
-            assert!(warnings(archive, &[&moment, flag]).await.contains(&named), "{flag}");
+            assert!(warnings(archive, &[&moment, flag]).await.ends_with("/seized"), "{flag}");
             assert_eq!(
                 fetch(archive, &[&moment, flag]).await.0["warningCodes"],
                 json!(["LeasedKeys"])

@@ -178,14 +178,14 @@ async fn the_variable_of_a_switch_takes_the_usual_words_for_on_and_off() {
 }
 
 #[tokio::test]
-async fn discovery_by_dns_gets_a_warning_unless_endpoints_are_set() {
-    for (domain, flags, warns) in [
+async fn discovery_by_dns_is_refused_unless_endpoints_are_set() {
+    for (domain, flags, is_refused) in [
         ("kv.invalid", &[][..], true),
         ("kv.invalid", &["--endpoints=a.kv.invalid:2379"], false),
         ("", &[], false),
     ] {
         let said = stderr_of_once("ETCDCTL_DISCOVERY_SRV", domain, flags).await;
-        assert_eq!(said.contains("warning: ETCDCTL_DISCOVERY_SRV"), warns, "{said}");
+        assert_eq!(said.contains("error: ETCDCTL_DISCOVERY_SRV"), is_refused, "{said}");
     }
 }
 

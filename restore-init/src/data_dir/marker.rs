@@ -181,7 +181,6 @@ mod tests {
                 &[],
                 &AlarmRemarks::new(),
                 None,
-                false,
             )
             .unwrap();
             assert_eq!(check(data.path(), &id("plum", Some("--name=b"))).is_ok(), is_accepted);
@@ -196,16 +195,8 @@ mod tests {
         fs::create_dir_all(data.join("member")).unwrap();
         let error = check(&data, &id("plum", None)).unwrap_err().to_string();
         assert!(error.contains("is not empty (it holds member)"), "{error}");
-        mark(
-            &data,
-            &id("plum", None),
-            &RestoreReport::default(),
-            &[],
-            &AlarmRemarks::new(),
-            None,
-            false,
-        )
-        .unwrap();
+        mark(&data, &id("plum", None), &RestoreReport::default(), &[], &AlarmRemarks::new(), None)
+            .unwrap();
         assert!(matches!(check(&data, &id("plum", None)).unwrap(), State::Restored(..)));
         let error = check(&data, &id("fig", None)).unwrap_err().to_string();
         assert!(error.contains("another restore (plum)"), "{error}");

@@ -260,7 +260,9 @@ async fn database(
     if plan.revision != planned || database.other_users.is_some() {
         check_passwords(config, reader, plan, database.other_users).await?;
     }
-    warnings::check_moved_locks(plan, config, &database)?;
+    if let Some(moved) = &database.moved_locks {
+        moved.judge(plan, config.is_strict && config.skip_leased.is_none())?;
+    }
     report.written(plan);
     report.warn(plan);
     report.add_remarks(database.remarks());

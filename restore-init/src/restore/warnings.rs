@@ -1,10 +1,8 @@
 //! Warns of what may break the clients of the restored etcd.
 
 use archive::formats::manifest::EtcdId;
-use archive_reader::{Code, DatabaseFile, RestorePlan};
+use archive_reader::{Code, RestorePlan};
 use snapshot::build::NewCluster;
-
-use super::config::{Config, From};
 
 /// Patroni remembers the highest Raft term of a cluster ID, and takes a member with a lower one for stale
 /// (`patroni/dcs/etcd.py`).
@@ -22,18 +20,4 @@ pub(super) fn note_same_id(plan: &mut RestorePlan, cluster: &NewCluster) {
                     such as Patroni reject; pass a new --initial-cluster-token, or restart them";
         plan.warn(Code::SameClusterId, text.to_owned());
     }
-}
-
-/// The operator, which reads from a sidecar, shows the warning in a status, where a flag is of no use.
-pub(super) fn check_moved_locks(
-    plan: &mut RestorePlan,
-    config: &Config,
-    database: &DatabaseFile,
-) -> archive_reader::Result<()> {
-    let Some(moved) = &database.moved_locks else { return Ok(()) };
-    if !config.is_strict && matches!(config.from, From::Sidecar { .. }) {
-        plan.warn(Code::LeasedKeys, moved.text.clone());
-        return Ok(());
-    }
-    moved.judge(plan, config.is_strict && config.skip_leased.is_none())
 }

@@ -37,7 +37,7 @@ async fn a_key_that_changed_hands_is_named_and_can_be_left_out() {
         "{refused:?}"
     );
     let message = run(&Target::new(), &["--skip-leased=false"]).await;
-    assert!(message.contains("back: /leased; ") && message.ends_with("--skip-leased"), "{message}");
+    assert!(message.ends_with("back: /leased"), "{message}");
 
     let (sidecar, target) = (Sidecar::start(backup, []).await, Target::new());
     let of_operator = network::exact(&sidecar, &target).args([

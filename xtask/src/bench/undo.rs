@@ -17,8 +17,9 @@ use super::keys::{self, MOST_MIB, Setup};
 use super::log::follow::Follow;
 
 const UNDO: &[&str] = &["put-back", "--deleted", "namespace/shop", "--yes"];
-const PREVIEW: &[&str] = &["put-back", "--at=latest", "--prefix=/"];
-const WRITE: &[&str] = &["put-back", "--at=latest", "--prefix=/", "--yes", "--allow-other-cluster"];
+const PREVIEW: &[&str] = &["put-back", "--at=latest", "--prefix=/", "--settle=false"];
+const WRITE: &[&str] =
+    &["put-back", "--at=latest", "--prefix=/", "--settle=false", "--yes", "--allow-other-cluster"];
 
 #[derive(clap::Args)]
 pub(crate) struct Options {

@@ -42,14 +42,15 @@ pub struct MovedLocks {
 impl MovedLocks {
     /// Refuses locks that are known to have changed hands if the user `must_choose`. Otherwise adds a warning.
     pub fn judge(&self, plan: &mut RestorePlan, must_choose: bool) -> Result<()> {
-        let advice =
-            format!("{}; to leave out all keys with leases, pass --skip-leased", self.text);
         if self.is_certain && must_choose {
             return Err(Error::Doubtful(format!(
-                "{advice}. To restore them, pass --skip-leased=false"
+                "{}; to leave out all keys with leases, pass --skip-leased. To restore them, pass --skip-leased=false",
+                self.text
             )));
         }
-        plan.warn(Code::LeasedKeys, advice);
+        let advice =
+            if must_choose { "; --skip-leased leaves out all keys with leases" } else { "" };
+        plan.warn(Code::LeasedKeys, format!("{}{advice}", self.text));
         Ok(())
     }
 }

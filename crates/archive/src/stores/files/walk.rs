@@ -1,9 +1,12 @@
 //! Lists the objects below a folder. Files and folders whose names are no [`Key`] belong to others and are skipped.
 
+use std::collections::HashSet;
+use std::ffi::OsString;
 use std::fs::{self, Metadata, ReadDir};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use jiff::Timestamp;
 
@@ -15,6 +18,8 @@ use crate::{
 
 /// The names that one batch looks at.
 const BATCH: usize = 1024;
+/// How often a folder is read again because it has changed meanwhile.
+const MAX_REREADS: u8 = 3;
 
 /// A listing in progress. It follows symbolic links.
 pub(super) struct Walk {
@@ -30,6 +35,10 @@ struct Folder {
     /// Its device and inode.
     identity: (u64, u64),
     entries: ReadDir,
+    /// When it had last changed before `entries` was opened.
+    modified: SystemTime,
+    seen: HashSet<OsString>,
+    rereads: u8,
 }
 
 impl Walk {
@@ -53,10 +62,15 @@ impl Walk {
         for _ in 0..BATCH {
             let Some(folder) = self.open.last_mut() else { break };
             let Some(entry) = folder.entries.next().transpose()? else {
-                self.open.pop();
+                if !folder.reopen_if_changed(&self.root)? {
+                    self.open.pop();
+                }
                 continue;
             };
-            if let Some(key) = entry.file_name().to_str().and_then(|it| folder.key.join(it).ok()) {
+            if folder.seen.insert(entry.file_name())
+                && let Some(key) =
+                    entry.file_name().to_str().and_then(|it| folder.key.join(it).ok())
+            {
                 batch.extend(self.try_visit(key)?);
             }
         }
@@ -84,9 +98,27 @@ impl Walk {
         let identity = (there.dev(), there.ino());
         let is_loop = self.open.iter().any(|above| above.identity == identity);
         if !is_loop && let Some(entries) = if_there(&path, fs::read_dir(&path))? {
-            self.open.push(Folder { key, identity, entries });
+            let (modified, seen) = (there.modified()?, HashSet::new());
+            self.open.push(Folder { key, identity, entries, modified, seen, rereads: 0 });
         }
         Ok(None)
+    }
+}
+
+impl Folder {
+    /// If pieces of a change log are merged while their folder is read, one pass can miss both them and the merged piece.
+    fn reopen_if_changed(&mut self, root: &Path) -> io::Result<bool> {
+        let path = root.join(self.key.as_str());
+        if self.rereads < MAX_REREADS
+            && let Some(modified) =
+                if_there(&path, fs::metadata(&path).and_then(|it| it.modified()))?
+            && modified != self.modified
+            && let Some(entries) = if_there(&path, fs::read_dir(&path))?
+        {
+            (self.entries, self.modified, self.rereads) = (entries, modified, self.rereads + 1);
+            return Ok(true);
+        }
+        Ok(false)
     }
 }
 
@@ -142,6 +174,26 @@ mod tests {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o000)).unwrap();
         let store = Files::open(root.path(), Timeouts::default()).await.unwrap();
         assert_eq!(store.head(&"plum".parse().unwrap()).await.unwrap().size, 5);
+    }
+
+    #[test]
+    fn objects_that_replace_others_during_a_listing_are_listed_once() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = root.path().join("v1");
+        fs::create_dir(&folder).unwrap();
+        for number in 0..=BATCH {
+            fs::write(folder.join(format!("small-{number}")), "").unwrap();
+        }
+        fs::File::open(&folder).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        let mut walk = Walk::new(root.path(), &"v1".parse().unwrap());
+        let mut listed = walk.next_batch().unwrap().unwrap();
+        for number in 0..20 {
+            fs::write(folder.join(format!("merged-{number}")), "").unwrap();
+        }
+        while let Some(batch) = walk.next_batch().unwrap() {
+            listed.extend(batch);
+        }
+        assert_eq!(listed.len(), BATCH + 1 + 20);
     }
 
     #[tokio::test]
