@@ -149,7 +149,7 @@ spec:
             description: "New changes may be lost with all members. The condition BackupHealthy says why, and so does the log of the pod {{ $labels.name }}-backup-sidecar-…."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdchangelogbehind{{ end }}"
         - alert: EtcdKeysVanished
-          expr: max by (namespace, name) (label_replace(etcd_backup_held_backups, "name", "$1", "etcd_cluster", "(.*)")) > 0
+          expr: max by (namespace, name) (label_replace(etcd_backup_held_backups{etcd_cluster!=""}, "name", "$1", "etcd_cluster", "(.*)")) > 0
           for: 1m
           labels:
             severity: warning

@@ -56,6 +56,13 @@ pub(crate) async fn run(kubernetes: &Kubernetes, verb: &str, args: &SidecarArgs)
         None if tty => Input::Terminal,
         None => Input::None,
     };
+    // The sidecar cannot see our terminal, and prints a value byte for byte.
+    if verb == "get" && io::stdout().is_terminal() {
+        let mut bytes = Vec::new();
+        let ended = sidecar.run(&command, input, &mut bytes).await;
+        let text = String::from_utf8_lossy(&bytes);
+        return text.lines().try_for_each(|line| output::line(&output::plain(line))).and(ended);
+    }
     let mut stdout = tokio::io::stdout();
     tokio::select! {
         ended = sidecar.run(&command, input, &mut stdout) => ended,

@@ -38,6 +38,8 @@ retention:
   keepDaily: 14
   keepWeekly: 0
   keepMonthly: 0
+# Keep the backup from before most keys vanished for 14 days. Turn it off if etcd is emptied routinely.
+holdBeforeKeyDrop: true
 
 changeLog:
   enabled: true

@@ -5,6 +5,7 @@
 {{- /* Only the service's own default spares the backups that others have taken. */}}
 {{- if eq (toJson $policy.retention) `{"keepDaily":14}` }}{{ $_ := unset $policy "retention" }}{{ end }}
 {{- $_ := set $policy "changeLog" ($s.changeLog.enabled | ternary (omit $s.changeLog "enabled") (dict "enabled" false)) }}
+{{- if eq (toString $s.holdBeforeKeyDrop) "false" }}{{ $_ := set $policy "holdBeforeKeyDrop" false }}{{ end }}
 {{- with $s.copy.retention }}{{ $_ := set $policy "copy" (dict "retention" (include "etcd-backup.rules" . | fromJson)) }}{{ end }}
 
 {{- $required := list }}
