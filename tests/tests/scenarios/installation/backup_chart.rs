@@ -193,11 +193,11 @@ async fn the_policy_follows_the_values() -> Result<()> {
     let own = json!({
         "schedule": "@daily", "retention": {"keepDaily": 0, "keepLast": 2_000_000}, "changeLog": {"enabled": false},
         "copy": {"store": "gs://far", "retention": {"keepMonthly": 12}}, "drill": {"enabled": false},
-        "encryption": {"enabled": false}, "secret": "",
+        "encryption": {"enabled": false}, "secret": "", "holdBeforeKeyDrop": false,
     });
     let objects = render(&own).await?;
     let expected = json!({
-        "schedule": "@daily", "timeZone": "UTC", "retention": {"keepLast": 2_000_000},
+        "schedule": "@daily", "timeZone": "UTC", "holdBeforeKeyDrop": false, "retention": {"keepLast": 2_000_000},
         "changeLog": {"enabled": false}, "copy": {"retention": {"keepMonthly": 12}},
     });
     assert_eq!(policy(&objects)?, expected);
