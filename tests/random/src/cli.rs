@@ -5,29 +5,37 @@
 //!
 //! # Rules
 //!
-//! A command has *warned* only if its warning is about the result in question. The tester reads `warningCodes` from
-//! `--json`. For a command or a warning without codes, it looks for the phrases in `warnings.rs`. It passes
-//! `--allow-other-cluster` only if etcd was replaced and a refusal names that flag.
+//! The tester passes no safety flag. A quarter of the requests have a `Style` instead: the flags that 0.1.2 asked for,
+//! `--strict=false` or `--skip-leased=false`. If a command refuses, the tester takes flags from the message and repeats
+//! it with them, and with `--allow-other-cluster` only if etcd was replaced.
+//!
+//! **Exit code 0 with other data than the ledger's is a failure, whatever was printed.** The user has *accepted* such a
+//! result only if the command has the flag for it, and still warns of it: `--allow-inexact` for an inexact one, and
+//! `--strict=false` for a doubt. The tester reads `warningCodes` from `--json`. For a command or a warning without codes,
+//! it looks for the phrases in `warnings.rs`.
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `Exact` | Returned data equals the ledger at the reported revision. That is the requested moment, unless the command has warned |
-//! | `LaterData` | `latest` is the latest state of which the store has any sign, unless the command has warned or refused |
+//! | `Exact` | Returned data equals the ledger at the reported revision. That is the requested moment, unless the user has accepted another. After `run` or `fetch`, etcd's revision exceeds every stored one, unless the user has passed a number or `--keep-revisions` |
+//! | `LaterData` | `latest` is the latest state of which the store has any sign, unless the user has accepted an earlier one. With `--uid` or `--backup`, it is the latest state within that limit, and the command warns of later ones |
+//! | `Advised` | A refusal that `--strict=false --allow-inexact` would end names flags. With them, the command succeeds or refuses for another doubt, and gives the data that it reports |
+//! | `Quiet` | A history without faults causes no refusal, also after a restore and from a file. A lock that has changed hands and a moment that is not stored are causes. The tester waits until a follower has compared a restored etcd with the earlier one |
+//! | `Undisturbed` | `copy`, `verify`, `fetch` and `run` succeed although the follower merges or prunes what they have listed; see `races.rs` |
 //! | `Advertised` | What `list` shows can be read, unless damage has not been verified yet |
 //! | `Available` | A command refuses only for a cause in the manual. An unreadable object stops nothing else, reading needs no write access, and deleting needs no space |
 //! | `Retained` | Retention keeps the newest state, kept backups and the change log within `--keep`, whichever keys it has |
-//! | `Protected` | After a backup of an etcd that was emptied and seeded again, or of a restore of that etcd, `fetch` warns |
+//! | `Protected` | After a backup of an etcd that was emptied and seeded again, or of a restore of that etcd, `fetch` refuses |
 //! | `Unchanged` | A refused command changes no data, and only retention removes any |
-//! | `Whole` | After exit code 0 without a warning, a backup or copy is complete, `verify` has missed no damage, and a member's `CORRUPT` alarm is still raised |
+//! | `Whole` | After exit code 0, a backup is complete, a copy has every change that was stored before it began, and `verify` has found no damage and missed none. A restore keeps a member's `CORRUPT` alarm, or warns of it |
 //! | `Access` | Users come from the backup, encrypted files contain no value, and encryption does not end silently |
-//! | `SameSelection` | `fetch` and `run` choose the same revision from the same flags and variables |
-//! | `EqualMembers` | Members that are restored separately are equal, or cannot join each other |
+//! | `SameSelection` | With the same flags and variables, `fetch` and `run` both refuse or choose the same revision |
+//! | `EqualMembers` | Members that are restored separately are equal, refused, or cannot join each other, although the store grows in between. The printed command gives an equal member |
 //! | `Clients` | A client from before a restore gets answers afterwards, except where the manual asks for a restart |
 //! | `OwnersFirst` | `put-back` gives no Kubernetes object an earlier revision than its owners, its Namespace or its CRD, even if it is killed and repeated |
 //! | `Watched` | `put-back` changes no two Kubernetes objects of one type in one revision, except within a family |
 //! | `Listed` | After `put-back`, a real API server lists every object |
-//! | `Leaders` | No lock or leader moves without the warning `LeasedKeys` |
-//! | `ClusterId`, `Readable`, `Undone` | Three more warnings appear where they are due, and not where they are needless |
+//! | `Leaders` | No lock or leader moves unless the user has asked for that, or the store cannot show it; see `leases.rs` |
+//! | `ClusterId`, `Readable`, `Undone` | A warning and two doubts appear where they are due, and not where they are needless. The doubts stop `put-back` until a flag accepts them |
 //! | `Vanished` | `once` warns if and only if its backup has under half the keys of the one before, and at least 100 fewer. For 14 days, `prune` deletes neither the newest such earlier backup nor the one with the most keys |
 //! | `Direct` | Every command has a proxy in its variables, and reaches etcd and the sidecar without it |
 //! | `Explained` | A command that fails has a documented exit code and a message. If a restored etcd has an alarm, the restore has said how to disarm it. A `run` that finds its directory restored warns that it did nothing |
@@ -52,7 +60,7 @@
 //! | Command | What must hold |
 //! |---|---|
 //! | `fetch --files-to` | It writes the files that `once` has attached, or for another writer's backup a set that has existed, with mode 0600. It overwrites nothing, and writes nothing if it fails |
-//! | `fetch --bump-revision` | After a plain `etcdutl snapshot restore`, etcd has the selected data at the reported revision, and earlier ones are compacted. That revision exceeds every stored one, unless the command was given a number and has warned |
+//! | `fetch` | After a plain `etcdutl snapshot restore`, etcd has the selected data at the reported revision, and earlier ones are compacted. A number in `--bump-revision` is added exactly, and `--keep-revisions` adds nothing |
 //!
 //! # Kubernetes objects and snapshot files
 //!
@@ -62,10 +70,10 @@
 //!
 //! | Command | What `Exact` requires |
 //! |---|---|
-//! | `put-back`, also with `--settle` and `--deleted` | It writes the stored bytes of the selected objects that are missing, and nothing else. `--deleted` uses the revision before a deletion began |
+//! | `put-back`, also with `--settle=false` and `--deleted` | It writes the stored bytes of the selected objects that are missing, and nothing else. `--deleted` uses the revision before a deletion began |
 //! | `get` with `--encryption-config` | It prints the Secret's UID, revision and data, and fails without the right key |
 //! | `usage` | The totals and each group have the ledger's number of keys, and bytes that fit them. The figures add up, and the size of a file's database is the one that etcd sent |
-//! | `verify`, `keys`, `usage`, `fetch` and `run` on a file | Every packaging gives the snapshot's state. For a lost meta page, `Whole` also requires a warning or a refusal |
+//! | `verify`, `keys`, `usage`, `fetch` and `run` on a file | Every packaging gives the snapshot's state. For a lost meta page, `Whole` also requires a refusal, or from `usage` a warning |
 //!
 //! # Other warnings
 //!
@@ -89,11 +97,13 @@
 //! - Passwords are on or off for a whole run, and `serve` uses TLS to etcd only with `--standalone`.
 //! - The monotonic clock is real, so what a program does every ten minutes does not happen. A running log need not
 //!   notice damage, for example.
-//! - No controller runs, so `--settle` never finds an object that did not last, and is told not to wait.
+//! - No controller runs, so `put-back` never finds an object that did not last, and is told not to wait.
 //! - `diff`, `show`, `undelete`, `ui` and the status of the operator's sidecar are not checked.
 //! - The API server has every key for encryption at rest. Each type has one version, and there are no Services.
+//! - A held command meets one round of merging or pruning, at one place in its reading.
 //! - `UnreadableObject` is not checked in a preview or after a kill.
 
+mod advice;
 mod api_server;
 mod at_rest;
 mod attached_files;
@@ -108,6 +118,7 @@ mod etcd;
 mod faults;
 mod folders;
 mod follower;
+mod gate;
 mod http;
 mod key_drops;
 mod keyring;
@@ -121,7 +132,9 @@ mod objects;
 mod plain_restores;
 mod probes;
 mod program;
+mod races;
 mod reads;
+mod refusals;
 mod restores;
 mod retention;
 mod secrets;
@@ -274,6 +287,7 @@ async fn perform(world: &mut World, operation: &Operation) -> Result<bool> {
         Operation::Follow { keys, ref kill_at } => world.follow(keys, kill_at.as_deref()).await,
         Operation::StopFollowing { kill } => world.stop_following(kill).await,
         Operation::SetUid { uid } => {
+            world.has_mixed_uids = true;
             world.uid = uid.map(|number| format!("uid-{number}"));
             Ok(true)
         }
@@ -292,6 +306,7 @@ async fn perform(world: &mut World, operation: &Operation) -> Result<bool> {
         Operation::RestoreMembers { request, between } => {
             world.restore_members(request, between).await
         }
+        Operation::Race { racer, at, stop, prunes } => world.race(racer, at, stop, prunes).await,
         Operation::Wait { seconds } => world.wait(seconds).await,
         Operation::SetClock { seconds } => world.set_clock(seconds).await,
         Operation::Damage { store, part, index, harm } => world.damage(store, part, index, harm),

@@ -4,8 +4,8 @@ use fastrand::Rng;
 
 use crate::plan::{
     Alarm, AtRest, Between, Bump, Condition, Config, Feature, FileChange, Form, Grouping, Harm,
-    Keys, Leased, Moment, Operation, Part, Plan, Reader, Reason, Request, Scope, Share, Source,
-    Then, Undo, Victim, Which,
+    Keys, Leased, Moment, Operation, Part, Plan, Racer, Reader, Reason, Request, Scope, Share,
+    Source, Stop, Style, Then, Undo, Victim, Which,
 };
 
 const LENGTH: usize = 30;
@@ -56,8 +56,11 @@ const GROUPS: [&[Kind]; 20] = [
     &[(2, Generator::seed_again)],
 ];
 
-const WITH_LOG: [Kind; 2] =
-    [(3, Generator::follow), (2, |it| Operation::StopFollowing { kill: it.one_in(3) })];
+const WITH_LOG: [Kind; 3] = [
+    (3, Generator::follow),
+    (1, Generator::race),
+    (2, |it| Operation::StopFollowing { kill: it.one_in(3) }),
+];
 
 const WITH_COPY: [Kind; 3] =
     [(4, Generator::copy), (2, Generator::copy_partly), (1, |_| Operation::SwapStores)];
@@ -215,6 +218,11 @@ impl Generator {
             keys: self.keys(),
             allow_inexact: self.one_in(5),
             skip_leased: false,
+            style: if self.one_in(4) {
+                self.pick(&[Style::Saved, Style::Lenient, Style::WithLeased])
+            } else {
+                Style::Short
+            },
         }
     }
 
@@ -276,6 +284,7 @@ impl Generator {
     fn fetch_bumped(&mut self) -> Operation {
         let bump = self.pick(&[Bump::Auto, Bump::Auto, Bump::By(1_000_000_000), Bump::By(2)]);
         let takes_over = self.rng.bool();
+        let bump = if !takes_over && self.one_in(4) { Bump::Keep } else { bump };
         Operation::FetchBumped {
             request: self.request(),
             bump,
@@ -380,7 +389,7 @@ impl Generator {
         if !self.has("DeleteObject") || !self.one_in(3) {
             self.prepare(Self::delete_object);
         }
-        let how = self.pick(&[At, Settle, Deleted, Deleted, Preview]);
+        let how = self.pick(&[At, Settle, Settle, Deleted, Deleted, Preview]);
         let kill = self.one_in(4);
         Operation::Undo { how, request: self.request(), at_rest: self.at_rest(), kill }
     }
@@ -457,6 +466,19 @@ impl Generator {
         use Between::{AddUser, GrantLease, Nothing, Write};
         let between = self.pick(&[Nothing, Write, AddUser, GrantLease]);
         Operation::RestoreMembers { request: self.request(), between }
+    }
+
+    /// Each write waits for the follower, and so gets a piece of its own.
+    fn race(&mut self) -> Operation {
+        self.operations.push(Operation::Follow { keys: Keys::All, kill_at: None });
+        self.prepare(Self::write);
+        self.prepare(Self::write);
+        Operation::Race {
+            racer: self.pick(&[Racer::Copy, Racer::Verify, Racer::Fetch, Racer::Run]),
+            at: self.pick(&[Moment::Latest, Moment::Latest, Moment::Revision(1), Moment::Time(1)]),
+            stop: self.pick(&[Stop::Listing, Stop::Manifest, Stop::Data, Stop::Piece, Stop::Piece]),
+            prunes: self.rng.bool(),
+        }
     }
 
     fn prune(&mut self) -> Operation {

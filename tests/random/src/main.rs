@@ -76,6 +76,9 @@ struct Args {
     /// Run the operations in this file instead of a seed. Can be repeated
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "seeds", "minutes"])]
     replay: Vec<PathBuf>,
+    /// Fail if an operation has nothing to work on, such as a race that does not happen
+    #[arg(long, requires = "replay")]
+    no_skips: bool,
     /// After a failure, drop operations while it still occurs. KIND is printed with each failure. Default: the first
     #[arg(long, value_name = "KIND", num_args = 0..=1, default_missing_value = "")]
     shrink: Option<String>,
@@ -199,7 +202,8 @@ fn run_one<F: Item + Ord, O: Item>(
 ) -> Result<Run> {
     let folder = args.out.join(name);
     let start = Instant::now();
-    let outcome = driver(&plan, &folder).and_then(|outcome| refuse_skips(args, outcome));
+    let outcome = driver(&plan, &folder)
+        .and_then(|outcome| refuse_skips(args, plan.operations.len(), outcome));
     let has_passed = outcome.as_ref().is_ok_and(|it| it.violations.is_empty());
     let verdict = if has_passed { "passed" } else { "FAILED" };
     let mut lines = vec![format!("{name}: {verdict} in {:.0?}", start.elapsed())];
@@ -224,8 +228,10 @@ fn run_one<F: Item + Ord, O: Item>(
 }
 
 /// A short plan that has skipped what it is about shows nothing.
-fn refuse_skips(args: &Args, outcome: Outcome) -> Result<Outcome> {
+fn refuse_skips(args: &Args, planned: usize, outcome: Outcome) -> Result<Outcome> {
     let is_explained = !outcome.violations.is_empty();
+    let ran = &outcome.ran;
+    ensure!(!args.no_skips || ran.len() == planned || is_explained, "only {ran:?} have run");
     for (name, is_required) in [
         ("RehearseInNamespace", args.rehearse),
         ("Decline", args.rehearse),

@@ -82,7 +82,7 @@ pub enum Operation {
         same_id: bool,
         writes: u8,
     },
-    /// etcdutl restores the output of `fetch --bump-revision`.
+    /// etcdutl restores the output of `fetch`.
     FetchBumped {
         request: Request,
         bump: Bump,
@@ -189,10 +189,19 @@ pub enum Operation {
         then: Then,
         kill_at: Option<String>,
     },
-    /// Restores two members at the same revision, one after the other.
+    /// Restores two members, one after the other.
     RestoreMembers {
         request: Request,
         between: Between,
+    },
+    /// Holds a command while the follower merges the pieces that the command has listed.
+    Race {
+        racer: Racer,
+        /// What a restore asks for, unless the follower prunes.
+        at: Moment,
+        stop: Stop,
+        /// The pieces expire instead, after a new backup, and so do the earlier backups.
+        prunes: bool,
     },
     /// Time passes on all clocks.
     Wait {
@@ -241,6 +250,22 @@ pub struct Request {
     /// Only for `put-back`, and for restores that are only looked at.
     #[serde(skip_serializing_if = "is_default")]
     pub skip_leased: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub style: Style,
+}
+
+/// The safety flags of a command.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub enum Style {
+    /// None.
+    #[default]
+    Short,
+    /// Those that the manual of 0.1.2 asks for, which are now defaults.
+    Saved,
+    /// `--strict=false`
+    Lenient,
+    /// `--skip-leased=false`
+    WithLeased,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -302,8 +327,29 @@ pub enum Reason {
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Bump {
+    /// The default.
     Auto,
     By(i64),
+    /// `--keep-revisions`
+    Keep,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Racer {
+    Copy,
+    Verify,
+    Fetch,
+    Run,
+}
+
+/// What a command is about to open in the store when it is held.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Stop {
+    /// The folder of a run.
+    Listing,
+    Manifest,
+    Data,
+    Piece,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -402,9 +448,9 @@ pub enum Victim {
 /// How `put-back` is called.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Undo {
-    /// With the revision before the deletion, and `--no-delete`.
+    /// With the revision before the deletion, `--no-delete` and `--settle=false`.
     At,
-    /// The same with `--settle`.
+    /// The same without `--settle=false`.
     Settle,
     /// With `--deleted`.
     Deleted,
@@ -530,6 +576,7 @@ impl Operation {
                 | Self::Read { command: Reader::PutBack, .. }
                 | Self::Restore { then: Then::Continue { .. }, .. }
                 | Self::RestoreMembers { .. }
+                | Self::Race { .. }
         )
     }
 }

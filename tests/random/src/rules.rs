@@ -45,6 +45,8 @@ pub enum Rule {
     Spread,
     Reachable,
     Asked,
+    Advised,
+    Undisturbed,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -39,6 +39,13 @@ plans!(
     objects_and_files: "objects-and-files"
 );
 
+/// Each command is held while the service merges the pieces that it has listed, and again while it prunes them.
+#[test]
+#[ignore = "needs etcd"]
+fn merging_and_pruning_disturb_no_reader() {
+    run("races", &["--no-skips".to_owned(), format!("--replay={PACKAGE}/plans/races.json")]);
+}
+
 /// The lists mostly wait, so they are dealt out to tests that run at the same time.
 mod earlier_faults_stay_fixed {
     use super::*;
@@ -86,7 +93,7 @@ async fn new_seeds() {
 #[ignore = "needs etcd"]
 fn a_green_service_survives_a_disaster() {
     let plan = format!("--replay={PACKAGE}/service/routine-work.json");
-    run("disaster", &["--service".to_owned(), plan]);
+    run("disaster", &["--service".to_owned(), "--no-skips".to_owned(), plan]);
 }
 
 /// Each of these runs waits for minutes, so only `cargo xtask test --all` has them.

@@ -5,6 +5,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 use anyhow::Result;
 
 use super::{
+    advice::Taste,
     attached_files::{Files, REQUIRED, STORED, read},
     contents::Object,
     program::Output,
@@ -48,9 +49,11 @@ impl World {
             fs::write(folder.join(REQUIRED), "the user's own file")?;
         }
         let before = read(&folder)?;
-        let call = selection.sidecar(self, "fetch").with("--files-to", folder.display());
+        let mut call = selection.sidecar(self, "fetch").with("--files-to", folder.display());
+        // These are about the database.
+        call.words.retain(|it| with_data || !it.starts_with("--skip-leased"));
         let call = call.with_some("--output", with_data.then_some("fetched.db"));
-        let output = self.call(&call.flag_if(with_data, "--force")).await?;
+        let output = self.insist(&call.flag_if(with_data, "--force"), Taste::SameData).await?;
 
         let mut written = read(&folder)?;
         let is_kept = before.iter().all(|(name, text)| written.remove(name).as_ref() == Some(text));
@@ -74,7 +77,7 @@ impl World {
         };
         if !is_right {
             self.violate(Rule::Exact, "files", format!("it wrote {written:?}: {output}"));
-        } else if !written.contains_key(REQUIRED) && !output.warns_of(Concern::MissingFiles) {
+        } else if !written.contains_key(REQUIRED) && !output.accepts(Concern::MissingFiles) {
             self.violate(Rule::Whole, "files", format!("{REQUIRED} is missing, but {output}"));
         }
         for name in written.keys() {

@@ -30,6 +30,8 @@ impl World {
         if is_plain && self.follower.is_some() && self.config.has(Feature::Serve) {
             return self.ask_for_backup().await;
         }
+        // The operator's `serve` has a UID that `once` does not know.
+        self.has_mixed_uids |= self.config.has(Feature::Serve);
         let keys = self.keyring.hold_to_write(choice)?;
         let before = self.store(Which::First).contents.clone();
         let once = |world: &Self| {

@@ -4,12 +4,16 @@
 // The first is added to the time that the program reads, and the second to the time of each file that it renames or
 // links. The monotonic clock is left alone. SIGTERM is passed on, and SIGUSR1 is passed on as SIGKILL.
 //
+// If GATE_PATTERN is set, the program stops before it first opens a path that matches it. The file GATE_FILE is then
+// created, and the program goes on when that is deleted.
+//
 // libfaketime cannot do this, because our binaries are linked statically and so ignore LD_PRELOAD. Instead, the program
 // is not told about the vDSO, which makes it ask the kernel for the time, and seccomp hands these calls to us.
 
 #define _GNU_SOURCE
 #include <elf.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <linux/securebits.h>
@@ -56,8 +60,13 @@ static struct timespec now(const char *path, enum clock clock) {
 }
 
 static int intercept(void) {
+    // Rust opens every file with O_CLOEXEC. We open none so, because we cannot answer our own calls.
+    unsigned gated_flags = getenv("GATE_PATTERN") ? O_CLOEXEC : 0;
     struct sock_filter filter[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_openat, 0, 2),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[2])),
+        BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, gated_flags, 7, 8),
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_rename, 6, 0),
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_renameat, 5, 0),
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_renameat2, 4, 0),
@@ -94,6 +103,18 @@ static void hide_vdso(pid_t child) {
     }
 }
 
+// Meanwhile no call is answered, so the program's other threads stop at their next file.
+static void wait_at_gate(const char *path) {
+    static bool has_passed;
+    const char *pattern = getenv("GATE_PATTERN"), *gate = getenv("GATE_FILE");
+    if (has_passed || !pattern || !gate || fnmatch(pattern, path, 0) != 0) return;
+    has_passed = true;
+    int file = open(gate, O_WRONLY | O_CREAT, 0600);
+    require(file >= 0, gate);
+    close(file);
+    while (access(gate, F_OK) == 0) usleep(10'000);
+}
+
 // The caller may have ended at any point, so errors are ignored.
 static void answer(int calls, const char *offsets) {
     struct seccomp_notif call = {0};
@@ -109,7 +130,8 @@ static void answer(int calls, const char *offsets) {
         struct iovec to = {path, sizeof path - 1}, from = {(void *)call.data.args[has_directory], sizeof path - 1};
         process_vm_readv(call.pid, &to, 1, &from, 1, 0);
         struct timespec time = now(offsets, FILES), times[] = {time, time};
-        if (path[0] == '/') utimensat(AT_FDCWD, path, times, 0);
+        if (call.data.nr == SYS_openat) wait_at_gate(path);
+        else if (path[0] == '/') utimensat(AT_FDCWD, path, times, 0);
         response.flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE;
     }
     ioctl(calls, SECCOMP_IOCTL_NOTIF_SEND, &response);

@@ -283,6 +283,15 @@ impl Catalog {
     }
 }
 
+/// The highest revision in the names of a cluster's manifests and pieces.
+pub fn highest_revision(cluster: &Path) -> i64 {
+    files(cluster).iter().filter_map(|it| parse(it)).map(|it| it.1).max().unwrap_or_default()
+}
+
+pub fn has_changes(piece: &Path) -> bool {
+    piece.to_str().and_then(|it| parse(it.split_once("/kv/")?.1)).is_some()
+}
+
 /// The kind and the last revision of a manifest, or of a piece with changes.
 fn parse(path: &str) -> Option<(Kind, i64)> {
     let hex = |text| i64::from_str_radix(text, 16).ok();

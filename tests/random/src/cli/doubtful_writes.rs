@@ -1,4 +1,4 @@
-//! The warnings about writes that `put-back --strict` refuses. A missing one hides harm, and a needless one blocks an undo.
+//! The doubts for which `put-back` refuses a write. A missing one hides harm, and a needless one blocks an undo.
 
 use super::{
     objects::{ApiObject, Kind},
@@ -43,7 +43,7 @@ impl World {
             && written.values().any(is_outdated);
         let has_no_evidence = present.is_empty() || written.values().all(is_in_use);
         let is_needless = at_rest != AtRest::Wrong && has_no_evidence;
-        self.judge_warning(Rule::Readable, Concern::UnreadableObject, output, is_due, is_needless);
+        self.judge_doubt(Rule::Readable, Concern::UnreadableObject, output, is_due, is_needless);
     }
 
     /// Judges a `put-back` that has read one of `states`. With `--at`, there is no `deletion` to search for.
@@ -61,7 +61,7 @@ impl World {
         let is_needless = deletion.is_none_or(|deletion| {
             states.iter().all(|it| self.has_lost_nothing(&deletion.object, *it, at_rest))
         });
-        self.judge_warning(Rule::Undone, Concern::PartlyUndone, output, is_due, is_needless);
+        self.judge_doubt(Rule::Undone, Concern::PartlyUndone, output, is_due, is_needless);
     }
 
     /// Whether an object was deleted just before its Namespace or CRD, and is still missing.

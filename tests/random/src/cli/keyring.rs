@@ -65,6 +65,15 @@ impl Keyring {
         Held { file: None, ids: self.keys.iter().map(|it| it.id.clone()).collect() }
     }
 
+    /// The file of [`Keys::All`], if there are keys.
+    pub fn file_of_all(&self) -> Option<PathBuf> {
+        self.file_of(&self.keys)
+    }
+
+    fn file_of(&self, keys: &[Key]) -> Option<PathBuf> {
+        Some(self.folder.join(format!("key-{}-{}.txt", keys.len(), keys.last()?.id)))
+    }
+
     /// Writes a key file. Its name follows from its content, so a running program's file never changes.
     pub fn hold(&self, choice: Keys) -> Result<Held> {
         let keys: Vec<Key> = match choice {
@@ -74,8 +83,7 @@ impl Keyring {
             Keys::Wrong => vec![generate()?],
             Keys::Missing | Keys::Declined => Vec::new(),
         };
-        let Some(last) = keys.last() else { return Ok(Held::default()) };
-        let file = self.folder.join(format!("key-{}-{}.txt", keys.len(), last.id));
+        let Some(file) = self.file_of(&keys) else { return Ok(Held::default()) };
         if !file.exists() {
             let lines: Vec<_> = keys.iter().map(|it| it.secret.as_str()).collect();
             fs::write(&file, lines.join("\n") + "\n")?;

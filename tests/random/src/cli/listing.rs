@@ -4,7 +4,13 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 
-use super::{contents::Object, keyring::Held, upkeep::opens_all, world::World};
+use super::{
+    advice::{ALLOW_INEXACT, Taste},
+    contents::Object,
+    keyring::Held,
+    upkeep::opens_all,
+    world::World,
+};
 use crate::{
     plan::{Keys, Which},
     rules::Rule,
@@ -72,11 +78,13 @@ impl World {
         for revision in BTreeSet::from([range.first, range.first.midpoint(range.last), range.last])
         {
             let call = keys.pass(self.on_store("keys", which)).with("--uid", &range.uid);
-            let output = self.probe(call.with("--at", revision).flag("--json")).await?;
+            let call = call.with("--at", revision).flag("--json");
+            let output = self.probe_insisting(call, Taste::SameData).await?;
             let states = self.states_with_keys(&output);
             let is_right = states.iter().any(|it| self.ledger[*it].revision == revision);
             let needs_backup = self.store(which).contents.mixes_histories(&self.ledger);
-            let is_fine = if output.is_ok() { is_right } else { needs_backup };
+            let is_read = output.is_ok() && !output.has_added(ALLOW_INEXACT);
+            let is_fine = if is_read { is_right } else { needs_backup };
             if is_fine {
                 continue;
             }

@@ -1,14 +1,20 @@
 //! Restores the members of one cluster separately.
+//!
+//! After the first member, the store may grow. The second member is then restored in three ways: with the command that
+//! the first has printed, with the same command as the first, and with the first's revision.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, process::Command};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use serde_json::Value;
 use testbed::{eventually, member::Place};
 
 use super::{
+    advice::{SKIP_LEASED, Taste},
     etcd::{self, FIRST_TOKEN},
-    selection::Target,
+    leases::restored,
+    program::{Call, Output, tool},
+    selection::{Selection, Target},
     world::World,
 };
 use crate::{
@@ -16,28 +22,27 @@ use crate::{
     rules::Rule,
 };
 
+const PRINTED: &str = "printed";
+
 impl World {
     pub async fn restore_members(&mut self, request: Request, between: Between) -> Result<bool> {
         let Some(selection) = self.select(request)? else { return Ok(false) };
         let folder = self.new_folder()?;
-        let places = self.site.spare.clone();
-        let members = places.each_ref().map(|it| format!("{}={}", it.name, it.peer_url)).join(",");
+        let [one, other] = self.site.spare.clone();
+        let members = [&one, &other].map(|it| format!("{}={}", it.name, it.peer_url)).join(",");
         let run = selection
             .restore_init(self, "run")
             .with("--initial-cluster", members)
             .with("--initial-cluster-token", self.name("token"));
-        let [first, mut second] = places.each_ref().map(|place| {
-            run.clone()
-                .with("--name", &place.name)
-                .with("--initial-advertise-peer-urls", &place.peer_url)
-                .with("--data-dir", folder.join(&place.name).display())
-        });
-
-        let first = self.call(&first).await?;
+        let first = self.insist(&for_member(run, &one, &folder), self.any_taste()).await?;
         if !first.is_ok() {
+            self.judge(&selection, &first, &[]);
             return Ok(true);
         }
         self.judge_new_token(&first);
+        self.judge_raised(&selection, &first, first.json["bumpedRevision"].as_i64());
+        let printed = self.printed_command(&first).await?;
+
         let has_changed = match between {
             Between::Nothing => false,
             Between::Write => self.write(1, 2).await?,
@@ -47,27 +52,87 @@ impl World {
         if has_changed {
             self.back_up(Keys::All, Reason::OnDemand, None, None).await?;
         }
-        // The manual asks for the same revision, and for the same backup too if etcd has users.
-        let has_users = self.site.has_passwords || self.has_added_user;
-        if !matches!(selection.target, Target::Backup(_)) {
-            second.words.retain(|it| !it.starts_with("--at="));
-            second = second.with("--at", &first.json["revision"]);
-            let has_backup = second.words.iter().any(|it| it.starts_with("--backup="));
-            second = second
-                .with_some("--backup", (has_users && !has_backup).then(|| first.text("backup")));
-        }
-        let second = self.call(&second).await?;
-        if !second.is_ok() {
-            return Ok(true);
-        }
-
-        let _processes = places.each_ref().map(|it| self.site.start(it, &folder, FIRST_TOKEN));
-        if cluster_id(&folder, &places[0]).await != cluster_id(&folder, &places[1]).await {
-            let fields = ["backup", "revision", "bumpedRevision"];
-            if fields.iter().all(|it| first.json[*it] == second.json[*it]) {
-                self.violate(Rule::Available, "members", "equal members cannot join each other");
+        let mut ways =
+            vec![("same", first.call.clone()), ("revision", self.pinned(&selection, &first))];
+        ways.splice(..0, printed.map(|it| (PRINTED, it)));
+        let mut compared = Vec::new();
+        for (way, call) in ways {
+            let pair = self.new_folder()?;
+            let second = if way == PRINTED {
+                self.call_printed(call.replace("--data-dir", pair.join(&other.name).display()))
+                    .await?
+            } else {
+                self.call(&for_member(call, &other, &pair)).await?
+            };
+            if second.is_ok() && !compared.contains(&choice(&second)) {
+                compared.push(choice(&second));
+                tool(Command::new("cp").arg("-a").arg(folder.join(&one.name)).arg(&pair))?;
+                self.compare_members(&pair, way, &selection, &first, &second).await?;
             }
-            return Ok(true);
+            super::remove(&pair)?;
+        }
+        Ok(true)
+    }
+
+    /// The command for the other member. Only `--json` is added.
+    async fn printed_command(&mut self, first: &Output) -> Result<Option<Call>> {
+        let mut plain =
+            first.call.clone().replace("--data-dir", self.new_folder()?.join("plain").display());
+        plain.words.retain(|it| it != "--json");
+        let output = self.call(&plain).await?;
+        let mut lines = output.stdout.lines().chain(output.stderr.lines());
+        let Some(flags) = lines.find_map(|it| it.trim().strip_prefix("etcd-restore-init run "))
+        else {
+            self.violate(Rule::EqualMembers, "unprinted", output);
+            return Ok(None);
+        };
+        let words = tool(Command::new("sh").arg("-c").arg(format!(r"printf '%s\n' {flags}")))?;
+        Ok(Some(words.lines().fold(Call::restore_init("run"), Call::set)))
+    }
+
+    /// Only a lock that has changed hands since the first member's restore may stop the command.
+    async fn call_printed(&mut self, call: Call) -> Result<Output> {
+        let output = self.insist(&call, Taste::SameData).await?;
+        let has_moved = self.has_successor(self.ledger.current().saturating_sub(1));
+        let is_explained = output.refusals.iter().all(|it| has_moved && it.contains(SKIP_LEASED));
+        if !output.is_ok() || !is_explained {
+            self.violate(Rule::Available, "printed", &output);
+        }
+        Ok(output)
+    }
+
+    /// The manual asks for the same revision, and for the same backup too if etcd has users.
+    fn pinned(&self, selection: &Selection, first: &Output) -> Call {
+        let call = first.call.clone();
+        if matches!(selection.target, Target::Backup(_)) {
+            return call;
+        }
+        let needs_backup =
+            (self.site.has_passwords || self.has_added_user) && call.value("--backup").is_none();
+        let call = call.replace("--at", &first.json["revision"]);
+        call.with_some("--backup", needs_backup.then(|| first.text("backup")))
+    }
+
+    /// Starts both members in `folder`.
+    async fn compare_members(
+        &mut self,
+        folder: &Path,
+        way: &str,
+        selection: &Selection,
+        first: &Output,
+        second: &Output,
+    ) -> Result<()> {
+        let places = self.site.spare.clone();
+        let _processes = places.each_ref().map(|it| self.site.start(it, folder, FIRST_TOKEN));
+        if cluster_id(folder, &places[0]).await != cluster_id(folder, &places[1]).await {
+            if way == PRINTED || choice(first) == choice(second) {
+                self.violate(
+                    Rule::Available,
+                    "members",
+                    format!("they cannot join after {second}"),
+                );
+            }
+            return Ok(());
         }
         let mut found = Vec::new();
         for place in &places {
@@ -83,7 +148,7 @@ impl World {
             let answer = async || look().await.inspect_err(|error| println!("{error:#}")).ok();
             found.push(eventually("a restored member answers", answer).await);
         }
-        let (one, other) = (&found[0], &found[1]);
+        let [one, other] = found.as_array().context("a member is missing")?;
         let aspects = [
             ("keys", one.1 != other.1),
             ("revision", one.0 != other.0),
@@ -91,17 +156,27 @@ impl World {
             ("leases", one.3 != other.3),
         ];
         if let Some((aspect, _)) = aspects.iter().find(|it| it.1) {
-            self.violate(
-                Rule::EqualMembers,
-                aspect,
-                format!("they joined after {first}; {second}"),
-            );
+            let details = format!("they joined after {first}; {second}");
+            self.violate(Rule::EqualMembers, &format!("{aspect}+{way}"), details);
         }
-        let states =
-            self.ledger.find(|it| first.json["revision"] == it.revision && it.data == one.1);
-        self.judge(&selection, &first, &states);
-        Ok(true)
+        if way == PRINTED {
+            let mut states = self.states_with_revision(first);
+            states.retain(|it| restored(&self.ledger[*it].data, first) == one.1);
+            self.judge(selection, first, &states);
+        }
+        Ok(())
     }
+}
+
+fn for_member(call: Call, place: &Place, folder: &Path) -> Call {
+    call.replace("--name", &place.name)
+        .replace("--initial-advertise-peer-urls", &place.peer_url)
+        .replace("--data-dir", folder.join(&place.name).display())
+}
+
+/// What a restore says that it has written.
+fn choice(output: &Output) -> [Value; 4] {
+    ["clusterUid", "backup", "revision", "bumpedRevision"].map(|it| output.json[it].clone())
 }
 
 /// From the member's log, because it answers no client without a quorum.

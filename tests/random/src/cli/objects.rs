@@ -210,6 +210,14 @@ pub fn with_dependents(objects: &ApiObjects, key: &str) -> BTreeSet<String> {
     }
 }
 
+/// The keys of the objects that Kubernetes would delete: they or their owners are terminating, or lack what they need.
+pub fn doomed(objects: &ApiObjects) -> BTreeSet<String> {
+    let is_dying = |it: &&ApiObject| {
+        it.is_terminating || it.needs().iter().any(|it| !objects.contains_key(it))
+    };
+    objects.values().filter(is_dying).flat_map(|it| with_dependents(objects, &it.key())).collect()
+}
+
 /// The keys of all objects that are linked to this one by owner references, in either direction.
 pub fn family(objects: &ApiObjects, key: &str) -> BTreeSet<String> {
     let mut links = Vec::new();

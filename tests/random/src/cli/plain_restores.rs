@@ -10,16 +10,16 @@ use anyhow::Result;
 use etcd_client::Client;
 
 use super::{
+    advice::Taste,
     etcd::{self, FIRST_TOKEN},
     leases,
     program::{Output, tool},
     selection::Selection,
-    warnings::Concern,
     world::World,
 };
 use crate::{
     ledger::{Origin, StateId},
-    plan::{Bump, Request, from_end},
+    plan::{Bump, Request, Style, from_end},
     rules::Rule,
 };
 
@@ -45,24 +45,23 @@ impl World {
         same_id: bool,
     ) -> Result<bool> {
         let Some(selection) = self.select(request)? else { return Ok(false) };
-        let value = match bump {
-            Bump::Auto => "auto".to_owned(),
-            Bump::By(number) => number.to_string(),
+        let call = selection.sidecar(self, "fetch").with("--output", FILE).flag("--force");
+        let call = match bump {
+            Bump::Auto => call.flag_if(request.style == Style::Saved, "--bump-revision=auto"),
+            Bump::By(number) => call.with("--bump-revision", number),
+            Bump::Keep => call.flag("--keep-revisions"),
         };
-        let call = selection.sidecar(self, "fetch").with("--bump-revision", value);
-        let output = self.call(&call.with("--output", FILE).flag("--force")).await?;
+        let output =
+            self.insist(&call, if takes_over { Taste::SameData } else { self.any_taste() }).await?;
         if !output.is_ok() {
-            // `auto` needs the revisions of the whole store.
-            if bump != Bump::Auto || !self.store(request.store).is_tampered {
-                self.judge(&selection, &output, &[]);
-            }
+            self.judge(&selection, &output, &[]);
             return Ok(true);
         }
         let folder = self.restore_plainly(same_id)?;
         let states = if takes_over {
             self.take_over(&folder).await?;
             let mut client = self.live.client.clone();
-            let states = self.inspect_bumped(&mut client, &selection, &output, bump).await?;
+            let states = self.inspect_bumped(&mut client, &selection, &output).await?;
             let origin = states.last().map_or(Origin::Empty, |it| Origin::Continued(*it));
             self.record(0, origin).await?;
             states
@@ -70,7 +69,7 @@ impl World {
             let place = &self.site.spare[0];
             let _process = self.site.start(place, &folder, FIRST_TOKEN);
             let mut client = self.site.connect(place, self.site.has_passwords).await?;
-            self.inspect_bumped(&mut client, &selection, &output, bump).await?
+            self.inspect_bumped(&mut client, &selection, &output).await?
         };
         self.judge(&selection, &output, &states);
         self.judge_restored_leases(&selection, &output, &states);
@@ -104,20 +103,25 @@ impl World {
         client: &mut Client,
         selection: &Selection,
         output: &Output,
-        bump: Bump,
     ) -> Result<Vec<StateId>> {
         self.disarm_as_told(client, output).await?;
         let (revision, data) = etcd::read(client, 0).await?;
         let mut states = self.states_with_revision(output);
-        states.retain(|it| {
-            leases::restored(&self.ledger[*it].data, selection.request.skip_leased) == data
-        });
+        states.retain(|it| leases::restored(&self.ledger[*it].data, output) == data);
 
         let restored = output.json["revision"].as_i64().unwrap_or_default();
-        let is_as_asked = match bump {
-            Bump::Auto => revision > restored,
-            Bump::By(number) => revision == restored + number,
-        };
+        if output.call.has("--keep-revisions") {
+            if revision != restored {
+                self.violate(
+                    Rule::Exact,
+                    "kept",
+                    format!("etcd has revision {revision}: {output}"),
+                );
+            }
+            return Ok(states);
+        }
+        let number = output.call.value("--bump-revision").and_then(|it| it.parse::<i64>().ok());
+        let is_as_asked = number.map_or(revision > restored, |it| revision == restored + it);
         if !is_as_asked || output.json["bumpedRevision"] != revision {
             self.violate(Rule::Exact, "bump", format!("etcd has revision {revision}: {output}"));
         }
@@ -125,13 +129,7 @@ impl World {
         if etcd::read(client, revision - 1).await.is_ok() {
             self.violate(Rule::Exact, "bump+compaction", format!("it is not compacted: {output}"));
         }
-        let intact = selection.contents.objects.iter().filter(|it| it.is_intact);
-        let highest = intact.map(|it| self.ledger[it.state].revision).max().unwrap_or_default();
-        let is_promised = bump == Bump::Auto || !output.warns_of(Concern::LowRevision);
-        if is_promised && revision <= highest {
-            let details = format!("etcd has revision {revision}, the store {highest}: {output}");
-            self.violate(Rule::Exact, "bump+stored", details);
-        }
+        self.judge_raised(selection, output, Some(revision));
         Ok(states)
     }
 }

@@ -1,11 +1,17 @@
 //! Reads that the tester adds to the operations of a plan. They use a copy of the store, because a read protects its
 //! backup from retention for a day.
 
-use std::{path::PathBuf, process::Command};
+use std::{
+    path::PathBuf,
+    process::Command,
+    time::{Duration, Instant},
+};
 
 use anyhow::Result;
+use testbed::TIMEOUT;
 
 use super::{
+    advice::{LENIENT, Taste, offers},
     program::{Call, Output, tool},
     retention::Before,
     world::World,
@@ -27,9 +33,31 @@ impl World {
             {
                 continue;
             }
+            let has_new_backup = self.store(store).contents.backups().last()
+                != before.contents[store as usize].backups().last();
+            if has_new_backup {
+                self.await_verdict(store).await?;
+            }
             for &keys in choices {
                 self.probe_request(Request { store, keys, ..Request::default() }).await?;
             }
+        }
+        Ok(())
+    }
+
+    /// A follower stores the first backup of a restored etcd before it has compared that etcd with the earlier one. The
+    /// doubt lasts until then.
+    async fn await_verdict(&mut self, store: Which) -> Result<()> {
+        let is_restored = self.ledger.branch(self.ledger.current()) > 0 && self.has_plain_history();
+        let call = self.keyring.hold(Keys::All)?.pass(self.on_store("keys", store));
+        let start = Instant::now();
+        while is_restored
+            && self.follower.is_some()
+            && start.elapsed() < TIMEOUT
+            && self.probe(call.clone()).await?.stderr.contains("may lack the data")
+        {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            while !self.copy_for_probes(store)? {}
         }
         Ok(())
     }
@@ -47,8 +75,19 @@ impl World {
 
     async fn probe_request(&mut self, request: Request) -> Result<()> {
         let Some(selection) = self.select(request)? else { return Ok(()) };
-        let output = self.probe(selection.sidecar(self, "keys")).await?;
-        self.judge(&selection, &output, &self.states_with_keys(&output));
+        let call = selection.sidecar(self, "keys");
+        // Each set of flags that a refusal names must work.
+        let (mut tried, mut offered) = (0, 1);
+        while tried < offered {
+            let output = self.probe_insisting(call.clone(), Taste::Nth(tried)).await?;
+            self.judge(&selection, &output, &self.states_with_keys(&output));
+            offered = output.refusals.first().map_or(0, |it| offers(it).len());
+            tried += 1;
+        }
+        if offered > 0 && self.must_answer(&selection) {
+            let output = self.probe_insisting(call.flag(LENIENT), Taste::SameData).await?;
+            self.judge(&selection, &output, &self.states_with_keys(&output));
+        }
         Ok(())
     }
 
@@ -69,5 +108,9 @@ impl World {
     /// Runs a command on the copy instead of its store. The stores are not scanned, so that they still match the copy.
     pub async fn probe(&mut self, call: Call) -> Result<Output> {
         self.call_unscanned(&call.replace("--store", self.probed_store().display())).await
+    }
+
+    pub async fn probe_insisting(&mut self, call: Call, taste: Taste) -> Result<Output> {
+        self.insist_unscanned(&call.replace("--store", self.probed_store().display()), taste).await
     }
 }

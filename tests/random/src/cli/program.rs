@@ -18,7 +18,7 @@ const FLAGS: [&str; 4] = ["-std=c23", "-Wall", "-Wextra", "-Werror"];
 /// How the lines start that the programs print on standard error when all is well.
 const USUAL: [&str; 4] = ["note: ", "using revision ", "reading revision", "the deletion of "];
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Call {
     pub program: &'static str,
     pub words: Vec<String>,
@@ -58,6 +58,23 @@ impl Call {
         self.with(flag, value)
     }
 
+    /// Adds a flag in the place of any other form of it.
+    pub fn set(mut self, word: &str) -> Self {
+        if self.has(word) {
+            return self;
+        }
+        self.words.retain(|it| it.split('=').next() != word.split('=').next());
+        self.flag(word)
+    }
+
+    pub fn has(&self, word: &str) -> bool {
+        self.words.iter().any(|it| it == word)
+    }
+
+    pub fn value(&self, flag: &str) -> Option<&str> {
+        self.words.iter().find_map(|it| it.strip_prefix(flag)?.strip_prefix('='))
+    }
+
     pub fn with_some(self, flag: &str, value: Option<impl Display>) -> Self {
         value.into_iter().fold(self, |call, value| call.with(flag, value))
     }
@@ -81,23 +98,31 @@ impl Display for Call {
     }
 }
 
+#[derive(Default)]
 pub struct Output {
+    pub call: Call,
     pub command: String,
     pub code: i32,
     pub stdout: String,
     pub stderr: String,
     /// Null if the standard output is not JSON.
     pub json: Value,
+    /// The messages with which earlier attempts were refused.
+    pub refusals: Vec<String>,
+    /// The flags that the user has taken from them.
+    pub added: Vec<String>,
 }
 
 impl Output {
     pub fn new(call: &Call, ended: &std::process::Output) -> Self {
         Self {
+            call: call.clone(),
             command: call.words[0].clone(),
             code: ended.status.code().unwrap_or(-1),
             json: serde_json::from_slice(&ended.stdout).unwrap_or_default(),
             stdout: String::from_utf8_lossy(&ended.stdout).into_owned(),
             stderr: String::from_utf8_lossy(&ended.stderr).into_owned(),
+            ..Self::default()
         }
     }
 
@@ -128,12 +153,21 @@ impl Output {
     pub fn items(&self) -> &[Value] {
         self.json.as_array().map_or(&[], Vec::as_slice)
     }
+
+    /// The names that `keys` has printed.
+    pub fn keys(&self) -> impl Iterator<Item = &str> {
+        self.items().iter().filter_map(|it| it["key"].as_str())
+    }
 }
 
 impl Display for Output {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let said = if self.stderr.is_empty() { self.text("message") } else { &self.stderr };
-        write!(out, "`{}` exited with {} and said {:?}", self.command, self.code, said.trim())
+        write!(out, "`{}` exited with {} and said {:?}", self.command, self.code, said.trim())?;
+        if self.refusals.is_empty() {
+            return Ok(());
+        }
+        write!(out, ", with {:?} after the refusals {:?}", self.added, self.refusals)
     }
 }
 

@@ -6,6 +6,7 @@ use anyhow::Result;
 use etcd_client::Client;
 
 use super::{
+    advice::{ALLOW_INEXACT, Taste, WITH_LEASED},
     etcd::{self, FIRST_TOKEN},
     folders::files,
     leases::restored,
@@ -51,25 +52,29 @@ impl World {
             Then::Inspect => (false, false),
             Then::Continue { same_id, keep_revisions } => (same_id, keep_revisions),
         };
-        let call = call
+        let mut call = call
             .with("--data-dir", directory.display())
             .with("--name", &self.site.live.name)
             .with("--initial-advertise-peer-urls", &self.site.live.peer_url)
             .with_some("--initial-cluster-token", same_id.then_some(FIRST_TOKEN))
             .flag_if(keep_revisions, "--keep-revisions");
+        call.words.retain(|it| !keep_revisions || !it.starts_with("--bump-revision"));
+        // The plan's later operations count on the data that it has asked for.
+        let taste = if then == Then::Inspect { self.any_taste() } else { Taste::SameData };
 
         let before = fingerprint(&directory);
-        let mut output = self.call(&call.clone().kill_at(kill_at)).await?;
+        let mut output = self.insist(&call.clone().kill_at(kill_at), taste).await?;
         if output.code == ABORTED {
-            output = self.call(&call).await?;
+            output = self.insist(&call, taste).await?;
         }
+        let call = output.call.clone();
         // The manual promises that the same command changes nothing, although the store may have changed.
         let is_repeated = used.as_ref().is_some_and(|it| it.1 == choice(&call))
             && !matches!(input, Input::File(..));
         let has_selected = if output.is_ok() { !is_repeated } else { used.is_none() };
         // Once the restored etcd runs, a follower stores data that `run` has not seen.
         if has_selected && let Input::Store(selection) = &input {
-            self.compare_with_fetch(selection, &output).await?;
+            self.compare_with_fetch(selection, &output, taste).await?;
         }
         if !output.is_ok() {
             if fingerprint(&directory) != before && kill_at.is_none() {
@@ -99,6 +104,9 @@ impl World {
         if let (Input::Store(selection), None) = (&input, &used) {
             self.judge_restored_leases(selection, &output, &states);
         }
+        if let (Input::File(_, form), None) = (&input, &used) {
+            self.judge_file_refusals(*form, &output);
+        }
         if has_selected || states.is_empty() {
             self.judge_input(&input, &output, &states);
         }
@@ -123,7 +131,6 @@ impl World {
             }),
             Source::File { index, form, pipe } => {
                 let Some(snapshot) = from_end(&self.snapshots, index) else { return Ok(None) };
-                let run = run.flag_if(matches!(form, Form::LostMetaPage(_)), "--allow-inexact");
                 let call = self.pass_file(run, "--from", &snapshot.bytes, form, pipe)?;
                 Some((Input::File(snapshot.clone(), form), call))
             }
@@ -181,13 +188,15 @@ impl World {
         let alarms = self.disarm_as_told(client, output).await?;
         let (revision, data) = etcd::read(client, 0).await?;
         let mut states = self.states_with_revision(output);
-        let skips_leased = matches!(input, Input::Store(it) if it.request.skip_leased);
-        states.retain(|it| restored(&self.ledger[*it].data, skips_leased) == data);
+        states.retain(|it| restored(&self.ledger[*it].data, output) == data);
 
         let least = output.json["revision"].as_i64().unwrap_or_default();
         let least = if keep_revisions { least } else { least + JUMP };
         if revision < least {
             self.violate(Rule::Exact, "jump", format!("etcd has revision {revision}: {output}"));
+        }
+        if let (Input::Store(selection) | Input::Sidecar(selection), true) = (input, is_fresh) {
+            self.judge_raised(selection, output, Some(revision));
         }
         let leases = etcd::leases(client).await?;
         if let Some((key, _)) =
@@ -254,14 +263,23 @@ impl World {
         }
     }
 
-    async fn compare_with_fetch(&mut self, selection: &Selection, run: &Output) -> Result<()> {
-        let fetch = self.fetch(selection).await?;
+    async fn compare_with_fetch(
+        &mut self,
+        selection: &Selection,
+        run: &Output,
+        taste: Taste,
+    ) -> Result<()> {
+        let fetch = self.fetch(selection, taste).await?;
         // A follower changes the store between the two commands, and moves the end of the log.
         let is_moving = self.follower.is_some() && matches!(selection.target, Target::Time(_));
         let files = &self.store(selection.request.store).contents.files;
         let is_changed = is_moving || *files != selection.contents.files;
         let is_same = if run.is_ok() {
-            fetch.is_ok() && fetch.json["revision"] == run.json["revision"]
+            // Without `--at`, a `--backup` that `run` has named leaves out the log.
+            let has_same_flags = run.added == fetch.added
+                && (run.call.value("--at").is_some() || !run.has_added("--backup"));
+            let has_same_data = fetch.is_ok() && fetch.json["revision"] == run.json["revision"];
+            run.was_refused() == fetch.was_refused() && (has_same_data || !has_same_flags)
         } else {
             // Only `run` looks at passwords, versions and alarms.
             !fetch.is_ok() || !["backup", "store"].contains(&run.text("fault"))
@@ -279,7 +297,8 @@ impl World {
 
 /// The flags that choose the data and the member.
 fn choice(call: &Call) -> Vec<String> {
-    let chooses = |word: &&String| !word.starts_with("--key-file") && *word != "--allow-inexact";
+    let others = ["--key-file", "--strict", "--bump-revision=auto", ALLOW_INEXACT, WITH_LEASED];
+    let chooses = |word: &&String| !others.iter().any(|it| word.starts_with(it));
     call.words.iter().filter(chooses).cloned().collect()
 }
 

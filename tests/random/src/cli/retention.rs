@@ -39,7 +39,8 @@ impl World {
             return;
         }
         self.check_encryption(&before.contents[0].files);
-        let has_follower = before.had_follower || matches!(operation, Operation::Follow { .. });
+        let has_follower = before.had_follower
+            || matches!(operation, Operation::Follow { .. } | Operation::Race { .. });
         for which in [Which::First, Which::Second] {
             let is_standalone = self.config.has(Feature::Standalone);
             let is_tended =

@@ -3,7 +3,9 @@
 use anyhow::Result;
 use base64::{Engine, engine::general_purpose::STANDARD};
 
-use super::{at_rest, marker::MARKER, objects::Kind, selection::Target, world::World};
+use super::{
+    advice::Taste, at_rest, marker::MARKER, objects::Kind, selection::Target, world::World,
+};
 use crate::{
     plan::{AtRest, Request, from_end},
     rules::Rule,
@@ -28,7 +30,7 @@ impl World {
         let call = selection.pass(self, self.on_store("get", request.store));
         let call = call.flag(&secret.reference()).with_some("-n", secret.namespace);
         let call = at_rest::pass(call.with("--output", "json"), at_rest, &self.folder)?;
-        let output = self.call(&call).await?;
+        let output = self.insist(&call, Taste::SameData).await?;
 
         let password = STANDARD.encode(secret.password.as_deref().unwrap_or_default());
         let mut hidden = at_rest::secrets();

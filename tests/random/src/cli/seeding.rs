@@ -21,7 +21,7 @@ impl World {
         Ok(true)
     }
 
-    /// After a backup: if the data descends from a seeded etcd that has displaced another, `fetch` must warn.
+    /// After a backup: if the data descends from a seeded etcd that has displaced another, `fetch` must refuse.
     pub async fn check_seeded(&mut self, keys: &Held) -> Result<()> {
         let first_of = |state| self.ledger.lineage(state).pop();
         let is_seeded =
@@ -33,7 +33,7 @@ impl World {
         let has_displaced = other.is_some_and(|it| Some(it.state) < first && is_seeded(it.state));
         let is_due = has_displaced && is_seeded(current) && !self.sound_stores(keys).is_empty();
         if is_due && self.copy_for_probes(Which::First)? {
-            self.await_warning(Which::First, keys).await?;
+            self.await_refusal(Which::First, keys).await?;
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 use anyhow::Result;
 
 use super::{
+    advice::{ALLOW_INEXACT, LENIENT, SKIP_LEASED, WITH_LEASED},
     contents::{Contents, Object},
     keyring::Held,
     program::{Call, Output},
@@ -12,7 +13,7 @@ use super::{
 };
 use crate::{
     ledger::StateId,
-    plan::{Alarm, Moment, Request, Scope, Which, from_end},
+    plan::{Alarm, Moment, Request, Scope, Style, Which, from_end},
     rules::Rule,
 };
 
@@ -60,8 +61,31 @@ impl Selection {
         if call.words[0] == "drill" {
             return self.keys.pass(call);
         }
-        let call = call.flag_if(self.request.skip_leased, "--skip-leased");
-        self.keys.pass(call).with("--at", at).flag_if(self.request.allow_inexact, "--allow-inexact")
+        let is_default = matches!(self.target, Target::Latest)
+            && !matches!(self.request.scope, Scope::Backup(_))
+            && ["run", "keys", "get", "history"].contains(&call.words[0].as_str());
+        let call = self.keys.pass(call).with_some("--at", (!is_default).then_some(at));
+        let call = self.style(&call.words[0]).iter().fold(call.clone(), |call, it| call.flag(it));
+        let call = call.flag_if(self.request.allow_inexact, ALLOW_INEXACT);
+        if self.request.skip_leased && call.words[0] != "keys" {
+            call.set(SKIP_LEASED)
+        } else {
+            call
+        }
+    }
+
+    /// `fetch_bumped` adds `--bump-revision` to a saved `fetch`.
+    fn style(&self, command: &str) -> &'static [&'static str] {
+        match (self.request.style, command) {
+            (Style::Saved, "run") => &["--strict", "--bump-revision=auto"],
+            (Style::Saved, "fetch") => &["--strict"],
+            (Style::Saved, "put-back") => &["--strict", SKIP_LEASED, "--settle"],
+            (Style::Lenient, "run" | "fetch" | "put-back" | "keys" | "get" | "history") => {
+                &[LENIENT]
+            }
+            (Style::WithLeased, "run" | "fetch" | "put-back") => &[WITH_LEASED],
+            _ => &[],
+        }
     }
 
     pub fn sidecar(&self, world: &World, command: &str) -> Call {
@@ -118,12 +142,16 @@ impl World {
             }
             return;
         }
+        self.judge_refusals(selection, output);
         if states.is_empty() {
             self.violate(Rule::Exact, command, format!("etcd never had that data: {output}"));
             return;
         }
         let is_latest = matches!(selection.target, Target::Latest);
-        if output.warns_of(if is_latest { Concern::LaterData } else { Concern::Inexact }) {
+        if output.is_redirected() {
+            return self.judge_redirected(output, states);
+        }
+        if output.accepts(Concern::Inexact) || is_latest && output.accepts(Concern::LaterData) {
             return;
         }
         let any = |is_right: &dyn Fn(StateId) -> bool| states.iter().any(|it| is_right(*it));
@@ -131,11 +159,10 @@ impl World {
         let (rule, subject, is_right) = match &selection.target {
             Target::Latest => {
                 let latest = selection.contents.latest().unwrap_or_default();
-                (
-                    Rule::LaterData,
-                    self.obstacle(selection),
-                    equals(latest) || any(&|it| it > latest),
-                )
+                let reaches = |state| equals(state) || any(&|it| it > state);
+                let is_as_limited = self.latest_in_scope(selection).is_some_and(reaches)
+                    && output.warns_of(Concern::LaterData);
+                (Rule::LaterData, self.obstacle(selection), reaches(latest) || is_as_limited)
             }
             Target::Revision(state) => {
                 let revision = self.ledger[*state].revision;
@@ -159,6 +186,46 @@ impl World {
                 other => format!("{other:?}"),
             };
             self.violate(rule, subject, format!("got states {states:?} for {wanted}: {output}"));
+        }
+    }
+
+    /// After a refusal, the user has named a backup or a revision.
+    fn judge_redirected(&mut self, output: &Output, states: &[StateId]) {
+        let revision = output.call.value("--at").and_then(|it| it.parse::<i64>().ok());
+        let has_revision =
+            states.iter().any(|it| revision.is_none_or(|at| self.ledger[*it].revision == at));
+        let mut named = ["backup", "id"].into_iter().filter_map(|it| output.json[it].as_str());
+        let has_backup = named.all(|id| output.call.value("--backup").is_none_or(|it| it == id));
+        if !has_backup || !has_revision && !output.accepts(Concern::Inexact) {
+            self.violate(Rule::Exact, "advised", format!("got states {states:?}: {output}"));
+        }
+    }
+
+    /// What `latest` means together with `--uid` or `--backup`.
+    pub fn latest_in_scope(&self, selection: &Selection) -> Option<StateId> {
+        let backup = selection.scope.as_ref()?;
+        let own = selection.contents.objects.iter().filter(|it| it.uid == backup.uid);
+        if !matches!(selection.request.scope, Scope::Backup(_)) {
+            return own.map(|it| it.state).max();
+        }
+        let continues = |it: &Object| {
+            let is_usable = it.is_intact && selection.keys.opens(it.key.as_ref());
+            let is_own = self.ledger.branch(it.state) == self.ledger.branch(backup.state);
+            it.path == backup.path || it.id().is_none() && is_usable && is_own
+        };
+        selection.contents.reach_with(&self.ledger, continues).all.last().copied()
+    }
+
+    /// Unless the user has chosen otherwise, a restore continues above every stored revision.
+    pub fn judge_raised(&mut self, selection: &Selection, output: &Output, revision: Option<i64>) {
+        let is_chosen = output.call.has("--keep-revisions")
+            || output.call.value("--bump-revision").is_some_and(|it| it != "auto");
+        let intact = selection.contents.objects.iter().filter(|it| it.is_intact);
+        let highest = intact.map(|it| self.ledger[it.state].revision).max();
+        if output.is_ok() && !is_chosen && revision <= highest {
+            let details =
+                format!("etcd has revision {revision:?}, the store {highest:?}: {output}");
+            self.violate(Rule::Exact, &format!("stored+{}", output.command), details);
         }
     }
 

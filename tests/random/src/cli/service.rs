@@ -11,7 +11,7 @@
 //!
 //! | Operations | |
 //! |---|---|
-//! | routine | writes, compactions, restarts of the leader or the service, `once`, restores, `put-back`, and new content in attached files |
+//! | routine | writes, compactions, restarts of the leader or the service, `once`, restores, `put-back`, readers that are held while the service merges its pieces, and new content in attached files |
 //! | faults | changes to the key file, root's password, the key for encryption at rest, and a store's address or objects; lost or reverted disks, also together with the first store; an emptied etcd that gets the same first writes; a second etcd under the same name; keys in the v2 store |
 //! | incidents | the first store refuses writes across a restart or while users and attached files change, the copy's folder is missing across a restart, or etcd pauses twelve times. The pauses may cause four backups. All end without the user |
 //! | decisions | a fresh start with `--accept-uid`, or encrypted Secrets with `--keys-kept-elsewhere`. The service keeps its flags during later faults |
@@ -19,12 +19,14 @@
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `Protected` | After a green status, the restore succeeds with `--strict`, if the binaries have that flag. etcd has the data, accepts root's present password and takes a write. The attached files come back, with the key of the Secrets. No warning excuses anything |
-//! | `Exact` | Whatever the status says, no command returns another etcd's data or another moment without a warning about that. `--strict` refuses another etcd as `latest` |
-//! | `Quiet` | Without a fault, the status has no problem, except about an outage of etcd in the last minute. Each backup has a cause: a start, a request, a restore, a changed file, a fault, or an outage with no logged change to tell it from a restore. After a fault, one more is allowed every five minutes |
+//! | `Protected` | After a green status, the restore succeeds without any safety flag. etcd has the data at the reported revision, accepts root's present password and takes a write. The attached files come back, with the key of the Secrets. No warning excuses anything |
+//! | `Exact` | Whatever the status says, no command returns another etcd's data or another moment, whatever it prints, until the user passes the flags from a refusal. A restore continues above every stored revision |
+//! | `Advised` | A refusal that `--strict=false --allow-inexact` would end names flags. With them, the command succeeds or refuses for another doubt |
+//! | `Undisturbed`, `Whole` | `copy`, `verify`, `fetch` and `run` succeed although the service merges the pieces that they have listed. The copy and the restores have every change that was stored before they began |
+//! | `Quiet` | Without a fault, the status has no problem, except about an outage of etcd in the last minute. Each backup has a cause: a start, a request, a restore, a changed file, a fault, or an outage with no logged change to tell it from a restore. After a fault, one more is allowed every five minutes. Until a fault or a restore, a time needs no other flag than `--allow-inexact` |
 //! | `Lasting` | While the store refuses writes, the copy is missing, or etcd has only its first writes again, a restarted service is never green with nothing `pending`. It reports the problem within two minutes, and no shorter lag of the copy than it had at the restart |
-//! | `Available` | Without a fault, the service becomes ready, `once` succeeds, and the log gives each revision that no restore has undone and only one etcd has had |
-//! | `Explained`, `Recovers` | Before a decision, the status names the flag within two minutes. With that flag it turns green as quickly, and the run counts as one without a fault. The same holds once an incident has ended, and after the manual's repair for a test restore that was backed up, when `--strict` must pass too |
+//! | `Available` | Without a fault, the service becomes ready, `once` succeeds, and the log gives each revision that no restore has undone and only one etcd has had, without a refusal |
+//! | `Explained`, `Recovers` | Before a decision, the status names the flag within two minutes. With that flag it turns green as quickly, and the run counts as one without a fault. The same holds once an incident has ended, and after the manual's repair for a test restore that was backed up, when `fetch` must not refuse either |
 //!
 //! After users and files have changed during an outage of the store, `Protected` has no window: the first status that is
 //! green with nothing `pending` promises the files, and with a change log the users. `Recovers` allows seven minutes for
@@ -37,7 +39,8 @@
 //!
 //! The window is 25 seconds with a change log, 75 seconds for the copy, and six minutes for attached files. Without a
 //! log, it begins at the newest backup in the status. After SIGTERM or SIGHUP, a first store with a log has everything.
-//! Stores are folders, so only the runs on Kubernetes change a store's credentials.
+//! Nothing is old enough to be pruned, so only the command-line mode has that race. Stores are folders, so only the
+//! runs on Kubernetes change a store's credentials.
 
 mod cluster;
 mod decisions;
@@ -48,6 +51,7 @@ mod host;
 mod incidents;
 mod lost_copy;
 pub mod plan;
+mod races;
 mod reads;
 mod repairs;
 mod routine;
@@ -122,6 +126,7 @@ async fn perform(world: &mut World, operation: Operation) -> Result<bool> {
         Operation::FetchRevision { back } => world.fetch_revision(back).await,
         Operation::FetchTime { back } => world.fetch_time(back).await,
         Operation::PutBack { back } => world.put_back(back).await,
+        Operation::Race => world.race().await,
         Operation::RenewFile => world.renew_file(),
         Operation::RotateAtRest { is_attached } => world.rotate_at_rest(is_attached).await,
         Operation::ChangeKeyFile { change } => world.change_key_file(change),

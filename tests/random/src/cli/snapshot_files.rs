@@ -10,8 +10,9 @@ use flate2::{
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 use super::{
+    advice::Taste,
     keyring::Held,
-    program::{Call, tool},
+    program::{Call, Output, tool},
     usage,
     warnings::Concern,
     world::World,
@@ -78,9 +79,15 @@ impl World {
         ];
         for call in calls {
             let call = self.pass_file(call, "--file", &snapshot.bytes, form, pipe)?;
-            let output = self.call(&call).await?;
+            // These two have no flag that accepts an inexact file.
+            let is_final = ["verify", "usage"].contains(&call.words[0].as_str());
+            let output = if is_final {
+                self.call(&call).await?
+            } else {
+                self.insist(&call, Taste::SameData).await?
+            };
             let command = output.command.as_str();
-            let must_refuse = is_inexact && ["verify", "fetch"].contains(&command);
+            let must_refuse = is_inexact && is_final;
             if !output.is_ok() {
                 let has_alarm = snapshot.extras.alarm == Some(Alarm::Corrupt);
                 if !must_refuse && !form.is_damaged() && !has_alarm {
@@ -88,8 +95,11 @@ impl World {
                 }
                 continue;
             }
-            if must_refuse || is_inexact && !output.warns_of(Concern::Inexact) {
-                self.violate(Rule::Whole, "file", format!("a meta page is lost, but {output}"));
+            self.judge_file_refusals(form, &output);
+            if command == "fetch"
+                && output.json["bumpedRevision"].as_i64() <= output.json["revision"].as_i64()
+            {
+                self.violate(Rule::Exact, "file+bump", format!("it is not raised: {output}"));
             }
             let states = match command {
                 "keys" => self.states_with_keys(&output),
@@ -105,6 +115,19 @@ impl World {
             }
         }
         Ok(true)
+    }
+
+    /// For a command that has succeeded in the end.
+    pub fn judge_file_refusals(&mut self, form: Form, output: &Output) {
+        match (matches!(form, Form::LostMetaPage(_)), output.was_refused()) {
+            // Its figures only describe the file, and it has no flag to accept an inexact one.
+            (true, false) if output.command == "usage" && output.warns_of(Concern::Inexact) => {}
+            (true, false) => {
+                self.violate(Rule::Whole, "file", format!("a meta page is lost, but {output}"));
+            }
+            (false, true) if !form.is_damaged() => self.violate(Rule::Quiet, "file", output),
+            _ => {}
+        }
     }
 }
 

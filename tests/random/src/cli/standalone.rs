@@ -6,7 +6,7 @@
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `Protected` | Within a minute of a start or a restore, `/status` shows a backup of the running etcd, its log and its copy. From then on, `latest` in both stores is a state that no restore has undone. If etcd has started empty in the place of one with keys, `fetch` warns |
+//! | `Protected` | Within a minute of a start or a restore, `/status` shows a backup of the running etcd, its log and its copy. From then on, `latest` in both stores is a state that no restore has undone. If etcd has started empty in the place of one with keys, `fetch` refuses |
 //! | `Available` | At that point, the last state of each earlier archive can be read with `--uid`. Another history in the store is no cause to refuse |
 //! | `Retained` | An earlier archive keeps a backup. It keeps its last state for `changeLog.keep` after the restore |
 //! | `Untouched` | etcd's keys, revision, compaction, leases, users, alarms, members and database file change only through the tester or `put-back` |
@@ -27,6 +27,7 @@ use serde_json::{Value, json};
 use testbed::TIMEOUT;
 
 use super::{
+    advice::Taste,
     contents::Object,
     etcd,
     follower::{GRACE, KEEP_HOURS, MAX_LOSS},
@@ -34,7 +35,6 @@ use super::{
     keyring::Held,
     program::Call,
     upkeep::opens_all,
-    warnings::Concern,
     world::{Protected, World},
 };
 use crate::{
@@ -49,9 +49,11 @@ pub type Aspects = Vec<(&'static str, String)>;
 impl World {
     pub fn standalone(&self, choice: Keys, keys: &Held) -> Result<Call> {
         let mut policy = json!({"backupIntervalInSecond": 3600, "maxBackups": 2});
-        if self.config.has_log() {
-            policy["changeLog"] = json!({"maxLoss": MAX_LOSS, "keep": format!("{KEEP_HOURS}h")});
-        }
+        policy["changeLog"] = if self.config.has_log() {
+            json!({"maxLoss": MAX_LOSS, "keep": format!("{KEEP_HOURS}h")})
+        } else {
+            json!({"enabled": false})
+        };
         let path = self.folder.join("policy.json");
         fs::write(&path, self.spelling().policy(&policy)?)?;
         let copy = self.config.has(Feature::Copy).then(|| self.store(Which::Second).url());
@@ -168,7 +170,7 @@ impl World {
         // The program may still be copying or deleting.
         while !self.copy_for_probes(which)? {}
         let call = keys.pass(self.on_store("keys", which)).flag("--json");
-        let output = self.probe(call.clone().with("--at", "latest")).await?;
+        let output = self.probe_insisting(call.clone(), Taste::SameData).await?;
         let states = self.states_with_keys(&output);
         let is_present = states.iter().any(|it| self.ledger.leads_to_present(*it));
         // Backups under a UID of the user's choice may be of another cluster.
@@ -179,7 +181,7 @@ impl World {
             let details = format!("the {which:?} store gives states {states:?}: {output}");
             self.violate(Rule::Protected, "latest", details);
         } else if self.has_displaced_data(which) {
-            self.await_warning(which, keys).await?;
+            self.await_refusal(which, keys).await?;
         }
 
         let contents = self.store(which).contents.clone();
@@ -195,7 +197,7 @@ impl World {
                 continue;
             }
             let at = call.clone().with("--uid", uid).with("--at", self.ledger[last].revision);
-            let output = self.probe(at).await?;
+            let output = self.probe_insisting(at, Taste::SameData).await?;
             let is_read = output.is_ok() && self.states_with_keys(&output).contains(&last);
             if !is_read && !self.has_alarm(which) {
                 let details = format!("state {last} of {uid} in the {which:?} store: {output}");
@@ -215,13 +217,13 @@ impl World {
     }
 
     /// The backup of an emptied etcd does not wait for the decision that it is unrelated.
-    pub async fn await_warning(&mut self, which: Which, keys: &Held) -> Result<()> {
+    pub async fn await_refusal(&mut self, which: Which, keys: &Held) -> Result<()> {
         let call = keys.pass(self.on_store("fetch", which)).with("--at", "latest").flag("--json");
         let call = call.with("--output", "fetched.db").flag("--force");
         let start = Instant::now();
         loop {
             let output = self.probe(call.clone()).await?;
-            if !output.conceals(&[Concern::OtherEtcd]) {
+            if !output.is_ok() {
                 return Ok(());
             }
             if start.elapsed() > TIMEOUT {

@@ -19,9 +19,6 @@ use crate::{
     rules::Rule,
 };
 
-/// A user passes this only if etcd has been replaced, and a refusal names it.
-const OTHER_CLUSTER: &str = "--allow-other-cluster";
-
 /// One run of the command.
 struct Attempt {
     deletion: Deletion,
@@ -30,6 +27,13 @@ struct Attempt {
     output: Output,
     /// etcd's state before it.
     before: StateId,
+}
+
+impl Attempt {
+    /// A refusal may have made the user name the moment.
+    fn has_searched(&self) -> bool {
+        self.how.finds_the_moment() && !self.output.has_added("--at")
+    }
 }
 
 impl World {
@@ -60,7 +64,7 @@ impl World {
         };
         let attempt = Attempt { deletion, how, at_rest, output, before };
         let states = self.judge_attempt(&attempt);
-        let searched = how.finds_the_moment().then_some(&attempt.deletion);
+        let searched = attempt.has_searched().then_some(&attempt.deletion);
         self.judge_completeness(searched, at_rest, &attempt.output, &states);
         // A repeated command takes the objects that the killed one wrote for present ones.
         if !kill && how != Undo::Preview {
@@ -84,10 +88,11 @@ impl World {
                 Some(name) => call.with("-n", name),
                 None => call.with("--prefix", REGISTRY),
             };
-            call = call.flag("--no-delete").flag_if(how == Undo::Settle, "--settle");
+            call = call.flag("--no-delete");
         }
-        // No controller deletes anything here, so there is nothing to wait for.
-        let call = call.flag_if(how != Undo::At, "--settle-seconds=0");
+        if how == Undo::At {
+            call = call.set("--settle=false");
+        }
         if how == Undo::Preview {
             // A preview is remembered in this folder, and would limit what a later operation writes.
             return call.variable("TMPDIR", self.folder.to_str());
@@ -145,8 +150,8 @@ impl World {
     fn fault(&self, attempt: &Attempt, state: StateId) -> Option<String> {
         let Attempt { deletion, how, output, before, .. } = attempt;
         let key = deletion.object.key();
-        if how.finds_the_moment()
-            && !output.warns_of(Concern::OtherDeletion)
+        if attempt.has_searched()
+            && !output.accepts(Concern::OtherDeletion)
             && !self.precedes_deletion(state, &key)
         {
             return Some(format!("no deletion of {key} began after state {state}"));
@@ -187,7 +192,7 @@ impl World {
         let may_be_hidden = how.finds_the_moment()
             && deletion.object.kind != Kind::Namespace
             && !attempt.at_rest.decrypts()
-            && output.warns_of(Concern::UnknownOwners);
+            && output.accepts(Concern::UnknownOwners);
         let terminating = objects.values().filter(|it| it.is_terminating);
         let doomed: BTreeSet<_> =
             terminating.flat_map(|it| with_dependents(&objects, &it.key())).collect();
@@ -214,18 +219,13 @@ impl World {
     pub async fn call_writing(&mut self, call: &Call) -> Result<Output> {
         let start = self.ledger.current();
         let before = self.ledger[start].revision;
+        // No controller deletes anything here, so there is nothing to wait for.
+        let mut call = call.clone().flag("--settle-seconds=0");
         // The follower may store the new revisions before the ledger has them.
-        let mut output = self.call_unscanned(call).await?;
-        let is_replaced = self.ledger.branch(self.ledger.current()) > 0;
-        let is_advised = is_replaced && !output.is_ok() && output.stderr.contains(OTHER_CLUSTER);
-        let call = call.clone().flag_if(is_advised, OTHER_CLUSTER);
-        if is_advised {
-            output = self.call_unscanned(&call).await?;
-        }
+        let mut output = self.insist_unscanned(&call, self.any_taste()).await?;
         if output.code == ABORTED {
-            let mut again = call;
-            again.variables.retain(|it| it.0 != "ETCD_FAULT_POINT");
-            output = self.call_unscanned(&again).await?;
+            call.variables.retain(|it| it.0 != "ETCD_FAULT_POINT");
+            output = self.insist_unscanned(&call, self.any_taste()).await?;
         }
         self.observe().await?;
         self.scan()?;

@@ -133,18 +133,18 @@ impl World {
             self.stores.iter().filter(|it| !it.is_unverified).flat_map(|it| it.contents.backups());
         let broken = left_out
             .find(|it| it.is_broken && !has.contains(&self.ledger.original(it.state)))
-            .or(spread.iter().find(|it| opens(it)))
-            .or(known.find(|it| !it.is_intact && opens(it) && !has_rules));
-
-        let is_silent =
-            output.conceals(&[Concern::NotCopied, Concern::Damage]) && !output.is_set("skipped");
+            .or(spread.iter().find(|it| opens(it)));
+        // Damage that costs the copy nothing needs only a warning.
+        let is_silent = output.conceals(&[Concern::NotCopied, Concern::Damage]);
+        let broken =
+            broken.or(known.find(|it| !it.is_intact && opens(it) && !has_rules && is_silent));
         if is_sound && !output.is_ok() {
             self.unavailable("copy", Which::First, output);
         } else if let Some(good) = good {
             self.unavailable("copy", Which::First, format!("{} is missing: {output}", good.path));
-        } else if let Some(state) = missing.filter(|_| is_silent) {
+        } else if let Some(state) = missing.filter(|_| output.is_ok()) {
             self.violate(Rule::Whole, "copy", format!("the copy lacks state {state}: {output}"));
-        } else if let Some(broken) = broken.filter(|_| is_silent) {
+        } else if let Some(broken) = broken.filter(|_| output.is_ok()) {
             self.violate(Rule::Whole, "copy+damage", format!("{}: {output}", broken.path));
         }
     }
@@ -175,12 +175,7 @@ impl World {
         let mut opened = store.contents.backups();
         opened.retain(|it| opens(it));
         let is_damaged = whole != usable || has_gap || opened.iter().any(|it| !it.is_intact);
-        let names_files = |backup: &Object| {
-            let id = backup.id().unwrap_or_default();
-            output.stderr.contains(&format!("backup {id} lacks attachments"))
-        };
-        let hides_files = output.is_ok()
-            && opened.iter().any(|it| self.has_lost_files(store, it) && !names_files(it));
+        let lacks_files = opened.iter().any(|it| self.has_lost_files(store, it));
         let has_log = !before.reach(&self.ledger, &keys).logged.is_empty();
         // If the latest changes are of an etcd with lower revisions, they do not continue the newest backup.
         let is_sound =
@@ -193,7 +188,7 @@ impl World {
             self.unavailable("verify", which, details);
         } else if must_succeed && !output.is_ok() {
             self.unavailable("verify", which, &output);
-        } else if hides_files || is_damaged && output.conceals(&[Concern::Damage]) {
+        } else if (lacks_files || is_damaged) && output.is_ok() {
             self.violate(Rule::Whole, "verify", format!("the store is damaged, but {output}"));
         }
 

@@ -1,6 +1,11 @@
-//! What a command has warned of. A warning excuses a result only if it is about that result.
+//! What a command has warned of. A warning excuses a wrong or incomplete result only if it is about that result, and a
+//! flag has accepted it.
 
-use super::{program::Output, world::World};
+use super::{
+    advice::{ALLOW_INEXACT, LENIENT},
+    program::Output,
+    world::World,
+};
 use crate::rules::Rule;
 
 #[derive(Clone, Copy, Debug)]
@@ -9,10 +14,6 @@ pub enum Concern {
     Inexact,
     /// The store may have later data than the result.
     LaterData,
-    /// The result may be of another etcd than the user means.
-    OtherEtcd,
-    /// Clients may have seen a higher revision.
-    LowRevision,
     /// `history` lacks changes.
     MissingChanges,
     MissingFiles,
@@ -49,8 +50,6 @@ impl Concern {
                 "SeveralHistories",
                 "Unchecked",
             ],
-            Self::OtherEtcd => &["UnrelatedEtcd", "SeveralHistories"],
-            Self::LowRevision => &["LowRevision", "Unchecked"],
             Self::LeasedKeys => &["LeasedKeys"],
             Self::SameClusterId => &["SameClusterId"],
             Self::UnreadableObject => &["UnreadableObject"],
@@ -80,8 +79,6 @@ impl Concern {
                 "under one name",
                 "the changes since this backup",
             ],
-            Self::OtherEtcd => &["under one name", "select them with --uid"],
-            Self::LowRevision => &["may have seen revision", "exceeds all stored"],
             Self::MissingChanges => &["are missing", "may be missing"],
             Self::MissingFiles => &["lacks some attachments"],
             Self::Damage => &["damaged", "cannot be read", "was not verified", "pieces are lost"],
@@ -114,6 +111,21 @@ impl Output {
             || concern.phrases().iter().any(|phrase| said.contains(phrase))
     }
 
+    /// Whether the command has warned of this, after the user has passed the flag that accepts it.
+    pub fn accepts(&self, concern: Concern) -> bool {
+        let flags: &[&str] = match concern {
+            Concern::Inexact | Concern::MissingFiles => &[ALLOW_INEXACT],
+            Concern::MissingChanges | Concern::OtherDeletion | Concern::UnknownOwners => {
+                &[ALLOW_INEXACT, LENIENT]
+            }
+            _ => &[LENIENT],
+        };
+        // `--strict=false` does not accept an inexact result.
+        let is_unaccepted = !self.call.has(ALLOW_INEXACT)
+            && ["inexact", "logRefused"].iter().any(|it| self.is_set(it));
+        flags.iter().any(|it| self.call.has(it)) && self.warns_of(concern) && !is_unaccepted
+    }
+
     /// Whether the command has succeeded, and has warned of none of these.
     pub fn conceals(&self, concerns: &[Concern]) -> bool {
         self.is_ok() && !concerns.iter().any(|it| self.warns_of(*it))
@@ -137,6 +149,21 @@ impl World {
         };
         self.violate(rule, &format!("{fault}+{}", output.command), output);
     }
+
+    /// Like [`Self::judge_warning`], for a doubt that must stop the command until a flag accepts it.
+    pub fn judge_doubt(
+        &mut self,
+        rule: Rule,
+        concern: Concern,
+        output: &Output,
+        is_due: bool,
+        is_needless: bool,
+    ) {
+        if output.warns_of(concern) && !output.was_refused() && !output.call.has(LENIENT) {
+            self.violate(rule, &format!("unrefused+{}", output.command), output);
+        }
+        self.judge_warning(rule, concern, output, is_due, is_needless);
+    }
 }
 
 #[cfg(test)]
@@ -144,10 +171,22 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::cli::program::Call;
 
     fn names_later_data(stderr: &str, json: Value) -> bool {
-        let (command, stdout, stderr) = (String::new(), String::new(), stderr.to_owned());
-        Output { command, code: 0, stdout, stderr, json }.warns_of(Concern::LaterData)
+        Output { stderr: stderr.to_owned(), json, ..Output::default() }.warns_of(Concern::LaterData)
+    }
+
+    #[test]
+    fn a_warning_excuses_nothing_without_its_flag() {
+        let accepts = |flag: &str, concern| {
+            let json = json!({"warningCodes": ["Inexact"], "inexact": "changes are missing"});
+            Output { call: Call::sidecar("fetch").flag(flag), json, ..Output::default() }
+                .accepts(concern)
+        };
+        assert!(accepts(ALLOW_INEXACT, Concern::Inexact));
+        assert!(!accepts("--force", Concern::Inexact));
+        assert!(!accepts(LENIENT, Concern::Inexact) && !accepts(LENIENT, Concern::LaterData));
     }
 
     #[test]

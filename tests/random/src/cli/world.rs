@@ -24,6 +24,7 @@ use super::{
     keyring::{Held, Keyring},
     objects::{ApiObject, Registry},
     program::{ABORTED, Call, Output, tool},
+    races::Race,
     spelling::Spelling,
     store::{Store, mount_memory},
 };
@@ -122,6 +123,9 @@ pub struct World {
     /// The folder of the last restore that was only looked at, and the flags that chose its data.
     pub used: Option<(PathBuf, Vec<String>)>,
     pub has_added_user: bool,
+    /// Whether the user may have backed up one etcd under several UIDs.
+    pub has_mixed_uids: bool,
+    pub race: Option<Race>,
     pub registry: Registry,
     pub deletion: Option<Deletion>,
     pub put_backs: Vec<PutBack>,
@@ -170,6 +174,8 @@ impl World {
             dropped: BTreeMap::new(),
             used: None,
             has_added_user: false,
+            has_mixed_uids: false,
+            race: None,
             registry: Registry::default(),
             deletion: None,
             put_backs: Vec::new(),
@@ -273,8 +279,7 @@ impl World {
         Ok(output)
     }
 
-    pub async fn call_unscanned(&mut self, call: &Call) -> Result<Output> {
-        let start = Instant::now();
+    async fn run(&self, call: &Call) -> Result<Output> {
         let mut command = self.command(call);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn()?;
@@ -284,7 +289,15 @@ impl World {
         let both = async { tokio::join!(feed, child.wait_with_output()).1 };
         let ended = tokio::time::timeout(TIMEOUT * 2, both).await;
         let ended = ended.with_context(|| format!("{call} does not exit"))??;
-        let output = Output::new(call, &ended);
+        Ok(Output::new(call, &ended))
+    }
+
+    pub async fn call_unscanned(&mut self, call: &Call) -> Result<Output> {
+        let start = Instant::now();
+        let output = match self.race.take() {
+            Some(race) => Box::pin(self.call_racing(call, race)).await?,
+            None => self.run(call).await?,
+        };
         let json = output.json.to_string() + "\n";
         let shown = if output.json.is_null() { &output.stdout } else { &json };
         println!("{shown}{}exit code {} after {:.1?}", output.stderr, output.code, start.elapsed());

@@ -11,7 +11,7 @@
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `Protected` | `export --strict` and `kubectl apply` succeed, and the announced revision has everything outside the window. The printed command needs no `--uid` |
+//! | `Protected` | `export` and `kubectl apply` succeed, and the announced revision has everything outside the window. The printed command needs no `--uid` |
 //! | `Exact` | The new cluster has the data of the announced revision |
 //! | `Clients` | With `includeSecrets`, the old CA file, certificate and password work. Before the loss, the tester waits until `export --check` finds them |
 //! | `LaterData` | `export` refuses a running cluster that has a change log, and `export --check` does not call the restored data later |
@@ -208,9 +208,6 @@ impl World<'_> {
 
     /// Applies the export, and compares the data with the revision that it has announced.
     async fn rebuild(&mut self, notes: &Notes, flags: &[&str], may_ask: bool) -> Result<()> {
-        // The printed command has this flag already.
-        let strict = notes.printed.is_none().then_some("--strict");
-        let flags = &[flags, strict.as_slice()].concat()[..];
         let mut output = self.export(notes, flags).await?;
         // The manual leaves the choice between several clusters of one name to the user.
         if !output.status.success() && may_ask && message(&output).contains("--uid") {

@@ -66,6 +66,9 @@ impl World {
 
         let mut spare = self.new_spare()?;
         let output = self.printed_restore(&spare, left, tool).await?;
+        if promise.is_some() && output.was_refused() {
+            self.violate(Rule::Protected, "refused", &output);
+        }
         let client = if output.is_ok() { self.open(&mut spare).await? } else { None };
         match (promise, client) {
             (Some(promise), Some(mut client)) => {
@@ -85,7 +88,7 @@ impl World {
             (None, Some(mut client)) => {
                 let (_, data) = etcd::read(&mut client, 0).await?;
                 let is_foreign = self.ledger.find(|it| it.data == data).is_empty();
-                if is_foreign {
+                if is_foreign && !output.has_settled_a_doubt() {
                     self.violate(
                         Rule::Exact,
                         "foreign",
@@ -152,25 +155,17 @@ impl World {
 
     /// The steps of the chart's `_restore.tpl` on a new machine. Only `--json` is added.
     async fn printed_restore(&mut self, to: &Cluster, left: Remains, tool: Tool) -> Result<Output> {
-        let run = Call::restore_init("run").flag("--strict");
-        let run = match (left, tool) {
+        match (left, tool) {
             (Remains::Store(which), Tool::Fetch) => {
-                return self.fetch_into(to, self.printed_fetch(which, "latest")).await;
+                self.fetch_into(to, self.printed_fetch(which, "latest")).await
             }
-            (Remains::Store(which), Tool::Run) => {
-                let run = self.host.with_name_and_key(run.with("--from", self.host.url(which)));
-                run.with("--at", "latest").with("--bump-revision", "auto")
-            }
-            (Remains::Database, _) => run.with("--from", DATABASE),
-        };
-        let place = to.entry();
-        let run = run
-            .with("--data-dir", to.folder.join(&place.name).display())
-            .with("--name", &place.name)
-            .with("--initial-advertise-peer-urls", &place.peer_url)
-            .with("--initial-cluster", format!("{}={}", place.name, place.peer_url))
-            .with("--initial-cluster-token", &to.token);
-        self.host.call(&run).await
+            (Remains::Store(which), Tool::Run) => self.insist(&self.printed_run(to, which)).await,
+            (Remains::Database, _) => self.insist(&run_into(to).with("--from", DATABASE)).await,
+        }
+    }
+
+    pub fn printed_run(&self, to: &Cluster, from: Which) -> Call {
+        self.host.with_name_and_key(run_into(to).with("--from", self.host.url(from)))
     }
 
     /// No warning excuses anything here.
@@ -180,7 +175,14 @@ impl World {
         client: &mut Client,
         output: &Output,
     ) -> Result<Data> {
-        let (_, data) = etcd::read(client, 0).await?;
+        let (revision, data) = etcd::read(client, 0).await?;
+        if output.json["bumpedRevision"] != revision {
+            self.violate(
+                Rule::Protected,
+                "bump",
+                format!("etcd has revision {revision}: {output}"),
+            );
+        }
         let states = self.ledger.find(|it| it.data == data);
         if !states.iter().any(|it| *it >= promise.state && self.ledger.leads_to_present(*it)) {
             let details = format!("got states {states:?} for state {}: {output}", promise.state);
@@ -217,4 +219,14 @@ impl World {
         }
         Ok(())
     }
+}
+
+fn run_into(cluster: &Cluster) -> Call {
+    let place = cluster.entry();
+    Call::restore_init("run")
+        .with("--data-dir", cluster.folder.join(&place.name).display())
+        .with("--name", &place.name)
+        .with("--initial-advertise-peer-urls", &place.peer_url)
+        .with("--initial-cluster", format!("{}={}", place.name, place.peer_url))
+        .with("--initial-cluster-token", &cluster.token)
 }

@@ -92,6 +92,7 @@ fn routine(rng: &mut Rng) -> Operation {
         Operation::FetchRevision { back },
         Operation::FetchTime { back },
         Operation::PutBack { back },
+        Operation::Race,
         pick(rng, &[Operation::RenewFile, Operation::RotateAtRest { is_attached: true }]),
     ];
     pick(rng, &all)

@@ -18,7 +18,9 @@ use tokio::process::{Child, Command};
 use super::plan::{Config, Feature};
 use crate::{
     cli::{
-        at_rest, etcd,
+        at_rest,
+        clock::Clock,
+        etcd,
         program::{Call, Output, compile, tool},
     },
     plan::Which,
@@ -75,20 +77,26 @@ impl Host {
         if let Some(launcher) = &host.slow {
             compile(include_str!("slow.c"), launcher)?;
         }
-        let mut policy = json!({"backupIntervalInSecond": 21600, "maxBackups": 10});
-        if has(Feature::ChangeLog) {
-            policy["changeLog"] = json!({"maxLoss": "10s", "keep": "24h"});
-        }
-        if has(Feature::Copy) {
-            policy["copy"] = json!({"retention": {"keepLast": 10}});
-        }
-        host.write(POLICY, &policy.to_string())?;
         host.write(KEY_FILE, &new_key()?)?;
         if has(Feature::Attachments) {
             host.attach(TOKEN, "first token".to_owned())?;
             host.attach_at_rest(0)?;
         }
         Ok(host)
+    }
+
+    /// For the service with these binaries. Release 0.1.2 writes no log if the file does not name one.
+    pub fn write_policy(&self, config: &Config, binaries: &Path) -> Result<()> {
+        let mut policy = json!({"backupIntervalInSecond": 21600, "maxBackups": 10});
+        if config.features.contains(&Feature::ChangeLog) {
+            policy["changeLog"] = json!({"maxLoss": "10s", "keep": "24h"});
+        } else if binaries == self.binaries {
+            policy["changeLog"] = json!({"enabled": false});
+        }
+        if config.features.contains(&Feature::Copy) {
+            policy["copy"] = json!({"retention": {"keepLast": 10}});
+        }
+        self.write(POLICY, &policy.to_string())
     }
 
     /// Replaces a file in one step.
@@ -160,6 +168,10 @@ impl Host {
         if launcher.is_some() {
             command.args(&self.stores).arg(program);
         }
+        self.complete(command, call)
+    }
+
+    fn complete(&self, mut command: Command, call: &Call) -> Command {
         command
             .args(&call.words)
             .current_dir(&self.folder)
@@ -177,6 +189,13 @@ impl Host {
         let log = self.folder.join(&call.words[0]).with_extension("log");
         let log = File::options().create(true).append(true).open(log)?;
         Ok(self.command(binaries, call).stdout(Stdio::null()).stderr(log).spawn()?)
+    }
+
+    /// Starts a command under the launcher that has the gate.
+    pub fn spawn_held(&self, clock: &Clock, call: &Call) -> Result<Child> {
+        println!("$ {call}");
+        let mut command = self.complete(clock.command(&self.binaries.join(call.program)), call);
+        Ok(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?)
     }
 
     /// A launcher that misses the service's calls would let every run pass.

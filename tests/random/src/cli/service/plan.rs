@@ -56,6 +56,8 @@ pub enum Operation {
     PutBack {
         back: u8,
     },
+    /// Restarts the service, which merges its pieces while `copy`, `verify`, `fetch` and `run` are reading them.
+    Race,
     /// The attached token gets new content.
     RenewFile,
     /// The API server encrypts its Secrets with a new key, which the attached configuration may lack.

@@ -1,6 +1,6 @@
 //! Goes back to earlier states with the printed commands, while the service runs.
 
-use std::fmt::Display;
+use std::{fmt::Display, path::Path};
 
 use anyhow::Result;
 use etcd_client::Client;
@@ -14,6 +14,8 @@ use super::{
 };
 use crate::{
     cli::{
+        advice::{ALLOW_INEXACT, Letdown, Taste, User},
+        contents::highest_revision,
         etcd,
         program::{Call, Output},
         warnings::Concern,
@@ -30,14 +32,37 @@ impl World {
     /// The start of each `fetch` in the chart's `_restore.tpl`.
     pub fn printed_fetch(&self, store: Which, at: impl Display) -> Call {
         let call = self.host.on_store("fetch", store).with("--namespace", "_").with("--at", at);
-        call.flag("--strict").flag("--json")
+        call.flag("--json")
+    }
+
+    /// Repeats a refused command with the flags that it names. A restore must continue above every stored revision.
+    pub async fn insist(&mut self, call: &Call) -> Result<Output> {
+        let store = call.value("--store").or(call.value("--from"));
+        let store = store.and_then(|it| it.strip_prefix("file://")).map(Path::new);
+        let highest = store.map(|it| highest_revision(&it.join("v1/_/kv")));
+        let user = User {
+            taste: Taste::SameData,
+            expects_success: self.is_predictable() && call.words[0] != "put-back",
+            knows_of_other_cluster: self.ledger.branch(self.ledger.current()) > 0,
+        };
+        let (output, letdown) = user.insist(call, async |it| self.host.call(it).await).await?;
+        // After a fault, the service may have repaired something between two attempts.
+        if let Some(letdown) = letdown.filter(|it| *it != Letdown::Unnamed || self.is_predictable())
+        {
+            self.violate(Rule::Advised, &letdown.subject(&output), &output);
+        }
+        let is_restore = output.is_ok() && output.command != "put-back";
+        if is_restore && output.json["bumpedRevision"].as_i64() <= highest {
+            let details = format!("the store has revision {highest:?}: {}: {output}", output.json);
+            self.violate(Rule::Exact, &format!("stored+{}", output.command), details);
+        }
+        Ok(output)
     }
 
     /// Completes a `fetch`, and restores its file for each member if it succeeds.
     pub async fn fetch_into(&mut self, cluster: &Cluster, fetch: Call) -> Result<Output> {
         let file = self.new_path("fetched");
-        let call = fetch.with("--bump-revision", "auto").with("--output", file.display());
-        let output = self.host.call(&call).await?;
+        let output = self.insist(&fetch.with("--output", file.display())).await?;
         if output.is_ok() {
             cluster.restore(&file)?;
         }
@@ -81,12 +106,14 @@ impl World {
         let is_owed = self.has(Feature::ChangeLog)
             && !self.watch.has_fault
             && !self.ledger.is_ambiguous(revision);
-        if !output.is_ok() && is_owed {
+        let is_given = output.is_ok() && !output.was_refused();
+        let has_revision = output.json["revision"] == revision;
+        if !is_given && is_owed {
             self.violate(Rule::Available, "revision", output);
-        } else if output.is_ok() && output.json["revision"] != revision {
+        } else if output.is_ok() && !has_revision && !output.accepts(Concern::Inexact) {
             self.violate(Rule::Exact, "revision", format!("wanted {revision}: {output}"));
         }
-        output.is_ok()
+        is_given
     }
 
     pub async fn fetch_revision(&mut self, back: u8) -> Result<bool> {
@@ -99,7 +126,7 @@ impl World {
         {
             let (_, data) = etcd::read(&mut client, 0).await?;
             let states = self.ledger.find(|it| it.revision == revision && it.data == data);
-            if states.is_empty() && !output.warns_of(Concern::OtherEtcd) {
+            if states.is_empty() {
                 self.violate(Rule::Exact, "revision", format!("got {:?}: {output}", data.keys()));
             }
         }
@@ -147,8 +174,17 @@ impl World {
         let states = self.ledger.find(|it| values(&it.data) == values(data));
         let fits =
             |id: &StateId| self.ledger.was_current(*id, seconds * 1000, |it| it.right, |_| true);
-        let concern = if states.is_empty() { Concern::OtherEtcd } else { Concern::Inexact };
-        if !states.iter().any(fits) && !output.warns_of(concern) {
+        let is_accepted = output.has_settled_a_doubt()
+            || output.accepts(Concern::Inexact) && (!states.is_empty() || !self.is_predictable());
+        let is_wrong = !states.iter().any(fits) && !is_accepted;
+        // A time may not be stored, and the tester's Secret lacks its key and its Namespace.
+        let has_cause = !self.is_predictable()
+            || self.ledger.branch(self.ledger.current()) > 0
+            || output.command == "put-back" && self.has_secrets;
+        if !has_cause && output.added.iter().any(|it| it != ALLOW_INEXACT) {
+            self.violate(Rule::Quiet, &output.command, output);
+        }
+        if is_wrong {
             let details = format!("got states {states:?} with {:?}: {output}", data.keys());
             self.violate(Rule::Exact, &format!("time+{}", output.command), details);
         }
@@ -175,7 +211,7 @@ impl World {
         let call = self.host.on_etcd("put-back", self.production.entry());
         let call = call.with("--at", format!("@{seconds}")).with("--prefix", "/").flag("--yes");
         let began = now();
-        let output = self.host.call(&call.flag("--json")).await?;
+        let output = self.insist(&call.flag("--json").flag("--settle-seconds=0")).await?;
         let mut client = self.client().await?;
         let (revision, data) = etcd::read(&mut client, 0).await?;
         if output.is_ok() {

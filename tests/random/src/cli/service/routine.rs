@@ -72,6 +72,7 @@ impl World {
     }
 
     pub fn launch(&mut self, binaries: &Path) -> Result<()> {
+        self.host.write_policy(&self.config, binaries)?;
         let call = self.host.serve(&self.production.places[0]);
         self.service = Some(self.host.spawn(binaries, &call)?);
         self.watch.backups_due += 1;

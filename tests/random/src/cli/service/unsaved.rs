@@ -77,7 +77,8 @@ impl World {
         let Some(user) = user else { return Ok(()) };
         let mut spare = self.new_spare()?;
         let output = self.fetch_into(&spare, self.printed_fetch(Which::First, "latest")).await?;
-        let client = if output.is_ok() { self.open(&mut spare).await? } else { None };
+        let is_given = output.is_ok() && !output.was_refused();
+        let client = if is_given { self.open(&mut spare).await? } else { None };
         let Some(mut client) = client else {
             self.violate(Rule::Protected, "refused", output);
             return Ok(());
