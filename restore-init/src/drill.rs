@@ -179,6 +179,12 @@ async fn plan(
     }
     loop {
         let mut plan = reader.plan(config.target).await.map_err(RestoreError::from)?;
+        // `run` would refuse this data. The operator, which reads from a sidecar, makes its own choice.
+        if let Some(objection) =
+            reader.objection(&plan).filter(|_| matches!(config.from, From::Store { .. }))
+        {
+            return Err(Failure::Undecided(objection));
+        }
         if let Some(stored) = stored.filter(|stored| plan.revision < *stored) {
             let end = plan.revision;
             let why = format!(

@@ -32,6 +32,11 @@ pub(crate) fn print(line: impl Display) {
     }
 }
 
+/// Like [`print`], but with `--json` the line goes to standard error.
+pub(crate) fn always(line: impl Display) {
+    if IS_JSON.load(Ordering::Relaxed) { note(line) } else { print(line) }
+}
+
 /// Prints a line on standard error, also with `--json`.
 pub(crate) fn note(line: impl Display) {
     drop(writeln!(stderr(), "{}", printable(line.to_string().as_bytes())));

@@ -22,9 +22,11 @@ pub(crate) const STRICT: &str = "Refuse if the result may not be what you mean. 
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct ChoiceArgs {
-    /// Use this backup alone. With a moment, start from this backup, as for a revision that was written twice
-    #[arg(long, value_name = "ID")]
-    pub backup: Option<BackupId>,
+    /// Use this backup alone. With a moment or a range, start from it, as for a revision that was written twice.
+    /// `latest` includes the change log
+    // The full path makes clap parse the whole `Option`.
+    #[arg(long, value_name = "ID", default_value = LATEST, value_parser = named_backup)]
+    pub backup: std::option::Option<BackupId>,
 
     /// If that exact state is not stored, use the last one before it
     #[arg(long)]
@@ -33,6 +35,10 @@ pub(crate) struct ChoiceArgs {
     #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_value_t = true, default_missing_value = "true", hide_possible_values = true, help = STRICT)]
     pub strict: bool,
+}
+
+fn named_backup(text: &str) -> Result<Option<BackupId>, archive::Error> {
+    (text != LATEST).then(|| text.parse()).transpose()
 }
 
 impl ChoiceArgs {

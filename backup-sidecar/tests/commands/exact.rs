@@ -213,7 +213,7 @@ async fn latest_ends_before_a_lost_or_damaged_piece_and_says_so() {
     for archive in [damaged, lost] {
         is_inexact(&archive, "latest", "changes after revision 7 are missing", "revision 7 as of")
             .await;
-        let refused = run(&archive, "keys --at 9").await;
+        let refused = run(&archive, "keys --at 9 --backup latest").await;
         let why = refused.fails(1);
         assert!(why.contains("the nearest is 7. ") && why.ends_with("--allow-inexact"), "{why}");
         let earlier = run(&archive, "get /config --at 9 --allow-inexact").await;
@@ -244,6 +244,7 @@ async fn a_damaged_backup_makes_latest_inexact_unless_the_log_has_its_changes() 
     let covered = archive.json(&["get", "/config"]).await;
     assert_eq!((&covered["revision"], covered["inexact"].as_str()), (&10.into(), None));
     remove(&archive, "/log/");
+    assert!(run(&archive, "verify latest").await.fails(1).contains("was skipped"));
     let used = "revision 4 as of";
     let refused = run(&archive, "fetch latest -o kv.db").await;
     assert!(

@@ -75,9 +75,12 @@ async fn only_keys_that_changed_hands_are_named() {
             assert_eq!(warnings(archive, words).await, "", "{words:?}");
         }
     }
-    // Without a log, a later backup is not downloaded.
-    let warning = warnings(&two_backups, &[&moment]).await;
-    assert!(warning.contains("may have changed hands") && warning.contains("/leader"), "{warning}");
+    // Without a log, the newest backup shows the later holders, but rules nothing out.
+    let file = two_backups.scratch("refused.db");
+    let refused = two_backups.run(&["fetch", &moment, "-o", file.to_str().unwrap()]).await;
+    assert!(refused.fails(1).contains("back: /leader"), "{refused:?}");
+    let warning = warnings(&two_backups, &[&harmless]).await;
+    assert!(warning.contains("may have changed hands"), "{warning}");
 }
 
 async fn without_leases_etcd_has_all_other_keys_and_the_same_revision(version: Version) {

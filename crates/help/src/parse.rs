@@ -52,6 +52,8 @@ fn with_tip(mut error: Error, tip: fn(&str) -> Option<&'static str>) -> Error {
         && let Some(text) =
             error.get(ContextKind::InvalidArg).and_then(|flag| tip(&flag.to_string()))
     {
+        // The usage would show the flag that clap has guessed.
+        error.remove(ContextKind::Usage);
         error.remove(ContextKind::SuggestedArg);
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![text.into()]));
     }

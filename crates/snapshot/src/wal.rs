@@ -83,8 +83,9 @@ impl Wal {
             _ => return None,
         };
         Some(format!(
-            "the member's write-ahead log (member/wal) {problem} its database; to include them, start etcd on that \
-             data directory, and use the file that `etcdctl snapshot save` writes"
+            "the member's write-ahead log (member/wal) {problem} its database; to include them, start etcd on a \
+             copy of that data directory, with --force-new-cluster if it was one of several members, and use the file \
+             that `etcdctl snapshot save` writes"
         ))
     }
 }

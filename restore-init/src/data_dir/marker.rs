@@ -78,11 +78,12 @@ pub(crate) fn check(data_dir: &Path, restore: &RestoreId) -> Result<State, Resto
     let first = first.map_err(RestoreError::disk(format!("reading {shown}")))?;
     match read_marker(data_dir)? {
         Some(marker) if marker.restore_id == restore.id => {
-            match marker
-                .flags
-                .clone()
-                .filter(|then| restore.flags.as_ref().is_some_and(|now| now != then))
-            {
+            // The default of 0.1.2 was this number.
+            let plain =
+                |flags: &str| flags.replace("--bump-revision=1000000000", "--bump-revision=auto");
+            let differs =
+                |then: &String| restore.flags.as_ref().is_some_and(|now| plain(now) != plain(then));
+            match marker.flags.clone().filter(differs) {
                 None => Ok(State::Restored(Box::new(marker))),
                 Some(then) => Err(RestoreError::DataDirNotEmpty(format!(
                     "{shown} was restored with other flags ({then}) and is left as it is; move it away, or choose \

@@ -49,7 +49,7 @@ pub(crate) struct MemberArgs {
     #[arg(long, value_name = "URLS")]
     pub initial_advertise_peer_urls: Option<String>,
 
-    /// All members of the new cluster, as `NAME=URL`; by default only this one, unless this machine was one of several
+    /// All members of the new cluster, as `NAME=URL`; required if there were several. Default: only this one
     #[arg(long, value_name = "MEMBERS")]
     pub initial_cluster: Option<String>,
 

@@ -6,7 +6,6 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use api::init_protocol::restore_report::REVISION_JUMP;
 use archive::base::digest::Digest;
 use archive::choosing::moment::Moment;
 use archive::formats::layout::{ArchivePath, BackupId, LATEST};
@@ -160,9 +159,8 @@ fn named_backup(args: &CommonArgs) -> Result<(Option<BackupId>, Option<Digest>),
 /// The flags, apart from the source and the moment, that make another data directory.
 fn shaping_flags(args: &RunArgs) -> String {
     let (common, member) = (&args.common, &args.member);
-    // The markers of 0.1.2 have this number for the default, and their directories must still be recognized.
-    let default = Jump::By(if args.keep_revisions { 0 } else { REVISION_JUMP });
-    let bump = args.bump_revision.unwrap_or(default);
+    let bump =
+        if args.keep_revisions { Jump::By(0) } else { args.bump_revision.unwrap_or(Jump::Auto) };
     let flags = [
         ("namespace", &Some(common.namespace().to_owned())),
         ("cluster", &common.cluster),

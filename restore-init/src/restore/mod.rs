@@ -38,7 +38,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use archive::restoring::users::OtherUsers;
-use archive_reader::{DatabaseFile, Destination, Jump, Leased, Reader, RestorePlan};
+use archive_reader::{DatabaseFile, Destination, Leased, Reader, RestorePlan};
 use tokio::task::spawn_blocking;
 
 pub(crate) use report::{Outcome, Report};
@@ -179,13 +179,10 @@ async fn prepare(
     plan.warnings.extend(source::left_out(config, &reader).await);
     let mut by = None;
     if let Some(jump) = config.bump {
-        let alone = Box::pin(reader.jump_distance(&mut plan, jump, config.is_strict)).await?;
-        let is_shared = jump == Jump::Auto && !member.others().is_empty();
-        by = Some(if is_shared {
-            other_members::agree(config, &plan, &mut member, alone)
-        } else {
-            alone
-        });
+        by = Some(Box::pin(reader.jump_distance(&mut plan, jump, config.is_strict)).await?);
+    }
+    if !member.others().is_empty() {
+        by = other_members::agree(config, &plan, &mut member, by);
     }
     let bump = method.bump(by);
     if let Some(remark) = bump.remark.filter(|_| config.is_strict) {

@@ -7,7 +7,9 @@ use std::{collections::BTreeSet, fs::File, path::Path};
 
 use api::init_protocol::restore_report::REVISION_JUMP;
 use archive::base::digest::Digest;
-use archive_reader::{Leased, RestorePlan};
+use archive::choosing::moment::Moment;
+use archive::formats::layout::OUTSIDE_KUBERNETES;
+use archive_reader::{Jump, Leased, RestorePlan};
 use snapshot::Database;
 
 use super::config::{Config, From};
@@ -15,21 +17,33 @@ use crate::data_dir::{Raise, member::Member, member::entries};
 use crate::output::{self, print};
 use crate::problem::RestoreError;
 
-/// For `--bump-revision auto` with several members, if one alone would add `by`. Returns the number that all add.
+/// Returns the number that all members add to the revision, if one alone would add `by`.
 ///
-/// The same command may run on each machine while the store changes. The number is rounded to whole jumps, so that only
-/// a restored cluster's backups change it. The token then gets a digest of the result, so that a member with other data
-/// or revisions cannot join.
-pub(super) fn agree(config: &Config, plan: &RestorePlan, member: &mut Member, by: u64) -> u64 {
-    let by = (by + REVISION_JUMP / 2) / REVISION_JUMP * REVISION_JUMP;
-    let skips = config.leased == Leased::Skip;
-    let result = format!("{} {} {by} {skips}", plan.digest, plan.revision);
+/// The same command may run on each machine while the store changes. So `auto` is rounded to whole jumps, which only a
+/// restored cluster's backups change. Unless the flags fix the result, the token gets a digest of it, so that a member
+/// with other data or revisions cannot join.
+pub(super) fn agree(
+    config: &Config,
+    plan: &RestorePlan,
+    member: &mut Member,
+    mut by: Option<u64>,
+) -> Option<u64> {
+    let names_data = matches!(config.from, From::File(_))
+        || plan.target.backup.is_some()
+            && matches!(plan.target.moment, None | Some(Moment::Revision(_)));
+    if config.bump == Some(Jump::Auto) {
+        by = by.map(|by| (by + REVISION_JUMP / 2) / REVISION_JUMP * REVISION_JUMP);
+    } else if names_data {
+        return by;
+    }
+    let (backup, skips) = (plan.manifest.raw.sha256, config.leased == Leased::Skip);
+    let result = format!("{backup} {} {} {skips}", plan.revision, by.unwrap_or_default());
     member.token = format!("{}-{:.8}", member.token, Digest::of(result.as_bytes()).to_string());
     by
 }
 
-/// Members that are each restored alone all look healthy, so a cluster of one is a doubt on a machine that was one of
-/// several. The operator, which reads from a sidecar, adds the others itself.
+/// Members that are each restored alone all look healthy, so a cluster of one is a doubt if there were several. That does
+/// not apply to a Cluster, whose members were no machines, and whose operator adds the others itself.
 pub(super) fn check_alone(
     config: &Config,
     plan: &RestorePlan,
@@ -38,25 +52,16 @@ pub(super) fn check_alone(
     if config.member.has_initial_cluster() || matches!(config.from, From::Sidecar { .. }) {
         return Ok(());
     }
-    let variable = |name| std::env::var(name).unwrap_or_default();
-    let (name, listed, before) =
-        (variable("ETCD_NAME"), variable("ETCD_INITIAL_CLUSTER"), &plan.manifest.members);
+    let listed = std::env::var("ETCD_INITIAL_CLUSTER").unwrap_or_default();
     let is_listed = entries(&listed).map(|(name, _)| name).collect::<BTreeSet<_>>().len() > 1;
-    if !is_listed && before.len() < 2 {
-        return Ok(());
-    }
-    let problem = if is_listed {
-        "ETCD_INITIAL_CLUSTER has several members".to_owned()
-    } else {
-        format!("the backup had {} members", before.len())
+    let problem = match plan.manifest.members.len() {
+        _ if is_listed => "ETCD_INITIAL_CLUSTER has several members".to_owned(),
+        count @ 2.. => format!("the backup had {count} members"),
+        _ => return Ok(()),
     };
-    let text = format!(
-        "{problem}, but without --initial-cluster, {} becomes a separate cluster of one",
-        member.name
-    );
-    let was_member =
-        before.iter().any(|it| !it.name.is_empty() && [&member.name, &name].contains(&&it.name));
-    if config.is_strict && (is_listed || was_member) {
+    let text =
+        format!("{problem}, but without --initial-cluster, this one becomes a separate cluster");
+    if config.is_strict && (is_listed || plan.archive.namespace() == OUTSIDE_KUBERNETES) {
         return Err(RestoreError::Doubtful(format!(
             "{text}. To restore them together, pass --name, all members in --initial-cluster, and a new \
              --initial-cluster-token. If you do want a cluster of one, pass {}",
@@ -81,23 +86,20 @@ pub(super) fn announce(
         return;
     }
     let flags = flags(config, plan, member, raise).join(" ");
-    print("all members must get the same data, so restore each of the others on its machine with:");
+    // With `--json` too, because the report lacks the token.
+    output::always(
+        "all members must get the same data, so restore each of the others on its machine with:",
+    );
     for name in others {
-        print(format_args!("  etcd-restore-init run {} {flags}", flag("name", name)));
+        output::always(format_args!("  etcd-restore-init run {} {flags}", flag("name", name)));
     }
-    match raise {
-        _ if has_cleared_alarms => {
-            print("do not use etcdutl by itself: it keeps the alarms that were cleared here");
-        }
-        Some(Raise { by, .. }) => print(format_args!(
-            "etcdutl by itself needs the same data, and --bump-revision={by} --mark-compacted {}",
-            flag("initial-cluster-token", &member.token)
-        )),
-        None => print("etcdutl by itself needs the same data, and no --bump-revision"),
+    if has_cleared_alarms {
+        return print("do not use etcdutl by itself: it keeps the alarms that were cleared here");
     }
-    if !has_cleared_alarms {
-        print("if `fetch` writes its file, pass --bump-revision=0 to `fetch`");
-    }
+    let bump = raise.map_or_default(|it| format!(" --bump-revision={} --mark-compacted", it.by));
+    let token = flag("initial-cluster-token", &member.token);
+    print(format_args!("etcdutl by itself needs the same data, and {token}{bump}"));
+    print("if `fetch` writes its file, pass --bump-revision=0 to `fetch`");
 }
 
 fn flags(

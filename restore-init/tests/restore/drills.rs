@@ -221,3 +221,31 @@ async fn the_next_drill_removes_what_a_killed_one_has_left() {
     run(next.arg("--work-dir").arg(folder.path()), DrillResult::Proven).await;
     assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn data_that_a_restore_would_refuse_is_not_proven_until_it_is_named() {
+    let log = Logged::start(V).await;
+    let named = log.backup.id();
+    let drill = async |flags: &[&str], expected| {
+        run(command(&log.backup, &log.original).args(flags), expected).await
+    };
+    let refused =
+        command(&log.backup, &log.original).args(["--backup", &named]).output().await.unwrap();
+    assert_eq!(refused.status.code(), Some(2), "the log goes on after that backup");
+    assert_eq!(
+        drill(&["--at", &named], DrillResult::Proven).await.revision,
+        Some(log.backup.manifest.revision)
+    );
+
+    let earlier = log.backup.manifest.id;
+    log.backup
+        .add_edited(&log.original, |manifest| {
+            let first = archive::formats::lineage::Lineage::first(earlier);
+            manifest.lineage = Some(first.next(&manifest.cluster.uid, earlier, manifest.id)).into();
+        })
+        .await;
+    assert!(drill(&[], DrillResult::Undecided).await.message.contains(&named));
+    let report = drill(&["--backup", &named, "--at=latest"], DrillResult::Proven).await;
+    assert_eq!(report.revision, Some(log.last));
+}

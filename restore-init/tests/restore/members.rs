@@ -133,8 +133,10 @@ async fn the_same_command_gives_equal_members_or_ones_that_cannot_join() {
     original.cluster.etcdctl("put /plum ripe");
     backup.add_later(&original).await;
     assert_eq!(run(&[&at]).await, (first, first_ids.clone()));
-    let (later, later_ids) = run(&[]).await;
-    assert!(later == first + 1 && later_ids != first_ids);
+    for flags in [&[][..], &["--bump-revision=1000000000"]] {
+        let (later, later_ids) = run(flags).await;
+        assert!(later == first + 1 && later_ids != first_ids && later_ids == run(&[]).await.1);
+    }
 
     // The restored cluster has started without one member, and has been backed up.
     let raised = backup.folder.path().join("raised.db");
@@ -144,4 +146,21 @@ async fn the_same_command_gives_equal_members_or_ones_that_cannot_join() {
     backup.add_bytes(&fs::read(raised).unwrap()).await;
     let (again, again_ids) = run(&[&at]).await;
     assert!(again == revision + 2 * JUMP && again_ids != first_ids);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn copies_of_one_snapshot_file_give_the_same_token() {
+    let snapshot = Original::start(Version::V3_6).await.snapshot();
+    let mut tokens = Vec::new();
+    for name in ["a", "b"] {
+        let (target, folder) = (Target::new(), tempfile::tempdir().unwrap());
+        let file = folder.path().join(name);
+        fs::write(&file, &snapshot).unwrap();
+        let program = Program::for_anybody(file.to_str().unwrap(), &target, Version::V3_6);
+        let said = program.args(CLUSTER).args(["--name", name]).run().await.stderr;
+        let token = said.split(' ').find(|it| it.starts_with("--initial-cluster-token=new-"));
+        tokens.push(token.expect(&said).to_owned());
+    }
+    assert_eq!(tokens[0], tokens[1]);
 }

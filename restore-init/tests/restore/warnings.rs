@@ -2,8 +2,7 @@
 
 use std::path::PathBuf;
 
-use archive::formats::manifest::Member;
-use testbed::programs::Version;
+use testbed::{cluster::Cluster, programs::Version};
 
 use crate::{
     backup::Stored,
@@ -135,32 +134,31 @@ async fn a_backup_with_an_invalid_lineage_is_restored_with_one_warning() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn a_machine_that_was_one_of_several_members_does_not_become_a_cluster_unasked() {
+async fn one_of_several_members_does_not_become_a_cluster_unasked() {
     const SEVERAL: (&str, &str) = ("ETCD_INITIAL_CLUSTER", "a=http://a:1,b=http://b:1");
-    let snapshot = Original::start(V).await.snapshot();
-    let of_members = async |names: &[&str]| {
-        Stored::of_bytes(&snapshot, "3.6.0", |it| {
-            let named = |name: &&str| Member { name: (*name).to_owned(), ..it.members[0].clone() };
-            it.members = names.iter().map(named).collect();
-        })
-        .await
-    };
-    let (one, three) = (of_members(&["a"]).await, of_members(&["a", "b", "c"]).await);
+    let single = Original::start(V).await.snapshot();
+    let of_cluster =
+        Stored::of_bytes(&single, "3.6.0", |it| it.members = vec![it.members[0].clone(); 3]).await;
+    let of_three = Original::of(V, Cluster::start(V, 3).await).snapshot();
+    let [one, three] = [("one", single), ("three", of_three)].map(|(name, bytes)| {
+        let file = of_cluster.folder.path().join(name);
+        std::fs::write(&file, bytes).unwrap();
+        file.display().to_string()
+    });
+    let names = ["--namespace=orchard", "--cluster=quince"];
     // `None` is a refusal, and otherwise it says whether there is a warning.
-    for (backup, flag, variable, expected) in [
-        (&three, None, Some(SEVERAL), None),
-        (&one, None, Some(SEVERAL), None),
-        (&three, None, Some(("ETCD_NAME", "b")), None),
-        (&three, Some("--name=b"), None, None),
-        (&three, None, None, Some(true)),
-        (&three, Some("--strict=false"), Some(SEVERAL), Some(true)),
-        (&one, Some("--name=a"), Some(("ETCD_INITIAL_CLUSTER", "a=http://a:1")), Some(false)),
+    for (from, flags, variable, expected) in [
+        (&three, &[][..], None, None),
+        (&three, &["--name=b"], None, None),
+        (&one, &[], Some(SEVERAL), None),
+        (&of_cluster.url(), &names, Some(SEVERAL), None),
+        (&of_cluster.url(), &names, None, Some(true)),
+        (&three, &["--strict=false"], None, Some(true)),
+        (&one, &[], Some(("ETCD_INITIAL_CLUSTER", "a=http://a:1")), Some(false)),
     ] {
         let target = Target::new();
-        let program = || {
-            let program = Program::for_anybody(&backup.url(), &target, V).envs(variable.as_slice());
-            program.args(["--namespace=orchard", "--cluster=quince"]).args(flag)
-        };
+        let program =
+            || Program::for_anybody(from, &target, V).envs(variable.as_slice()).args(flags);
         let mut ended = program().run().await;
         if expected.is_none() {
             let message = ended.failed(3, "Doubtful").message;
@@ -168,7 +166,7 @@ async fn a_machine_that_was_one_of_several_members_does_not_become_a_cluster_una
             ended = program().args(advice).run().await;
         }
         let has_warned = ended.stderr.contains("without --initial-cluster");
-        assert_eq!(has_warned, expected == Some(true), "{flag:?} {variable:?}: {ended:?}");
+        assert_eq!(has_warned, expected == Some(true), "{from} {flags:?} {variable:?}: {ended:?}");
         ended.restored();
     }
 }

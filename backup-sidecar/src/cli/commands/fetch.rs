@@ -38,7 +38,7 @@ pub(crate) struct FetchArgs {
     /// Add N to the revision, and mark all older revisions as compacted. A client that saw later revisions then gets an
     /// error and reads again, instead of missing changes. Default: auto, which continues 1000000000 after the highest
     /// stored revision of the cluster's name
-    #[arg(long, value_name = "N", requires = "output", conflicts_with_all = ["keep_revisions", "keep_history"])]
+    #[arg(long, value_name = "N", requires = "output", conflicts_with = "keep_revisions")]
     pub bump_revision: Option<Jump>,
 
     /// Do not raise the revision. Only safe if no client remembers one
@@ -86,10 +86,14 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
         }
         _ => {}
     }
-    if args.keep_history == Some(true) && args.skip_leased == Some(true) {
-        return Err(
-            Usage("--skip-leased drops the history; omit it, or --keep-history".into()).into()
-        );
+    if args.keep_history == Some(true)
+        && (args.skip_leased == Some(true) || args.bump_revision.is_some())
+    {
+        return Err(Usage(
+            "--skip-leased and --bump-revision drop the history; omit them, or --keep-history"
+                .into(),
+        )
+        .into());
     }
     let target = args.choice.lenient(moment::combined(args.id.as_deref(), args.at)?)?;
     let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use api::init_protocol::restore_report::REVISION_JUMP;
+use archive::choosing::moment::Moment;
 use archive_reader::{Change, Event, Target, input, parse_key};
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::mpsc;
@@ -108,7 +109,7 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
 
 /// Says where the stored history ends, because etcd may have later changes.
 async fn report_end(opened: &Opened, choice: ChoiceArgs) -> anyhow::Result<()> {
-    let latest = choice.lenient(Target::default())?;
+    let latest = choice.lenient(Target::new(None, Some(Moment::Latest)))?;
     let plan = opened.plan(latest).await.context("the latest changes may be missing")?;
     choice.check(&plan)?;
     plan.warnings.iter().map(|it| &it.text).chain(&plan.inexact).for_each(output::warn);

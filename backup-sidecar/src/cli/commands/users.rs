@@ -28,7 +28,7 @@ pub(crate) struct UsersArgs {
 }
 
 pub(super) async fn run(args: UsersArgs) -> anyhow::Result<()> {
-    let found = if args.at.is_some() || args.store.file.is_some() {
+    let found = if args.at.is_some() || args.choice.backup.is_some() || args.store.file.is_some() {
         Box::pin(stored(&args)).await?
     } else {
         Box::pin(live(args.etcd)).await?

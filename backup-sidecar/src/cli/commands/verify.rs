@@ -109,7 +109,13 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     if !is_named || own.is_some_and(|own| skipped.iter().any(|it| it.below(&own).is_some())) {
         check_folders(&opened, "verified")?;
     }
-    check_logs(&logs, args.change_log)
+    check_logs(&logs, args.change_log)?;
+    // `latest` passes over a backup that is known to be damaged.
+    if !is_named && !args.all {
+        let plan = opened.reader.plan(Target { or_earlier: true, ..Target::default() }).await?;
+        plan.inexact.map_or(Ok(()), |why| Err(anyhow::anyhow!("{why}; take a new backup")))?;
+    }
+    Ok(())
 }
 
 async fn select(opened: &OpenStore, args: &VerifyArgs) -> anyhow::Result<Vec<Arc<Backup>>> {

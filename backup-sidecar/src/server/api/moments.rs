@@ -65,7 +65,9 @@ pub(super) async fn check(
         Error::Stopped(why) => Failure::later("Interrupted", why),
         error => refused("Unrestorable", error.to_string()),
     };
-    if parameters.flag("checkLocks")? {
+    let may_have_leases = plan.revision != plan.manifest.revision
+        || plan.manifest.counts.buckets.get("lease") != Some(&0);
+    if parameters.flag("checkLocks")? && may_have_leases {
         // Only the database shows who holds the locks. It must not end before any damage.
         let mut to = Destination::new(folder.path(), false, &|_, _| {});
         (to.leased, to.pins, plan.target.or_earlier) = (Leased::Check, false, false);

@@ -3,24 +3,34 @@
 use std::collections::BTreeSet;
 
 use archive::formats::layout::ArchivePath;
-use archive::formats::lineage::{Earlier, Verdict};
+use archive::formats::lineage::{Earlier, Lineage, Verdict};
 
 use super::{ancestry::branch::Branch, items::Inventory};
+use crate::base::revision_jump::has_jumped;
 
 impl Inventory {
     /// The archives that a restore has replaced, and that have had no backup since. Only good backups count as evidence.
     pub(super) fn restored_archives(&self) -> BTreeSet<ArchivePath> {
         let good = || self.catalog.backups.iter().filter(|backup| backup.is_good());
         let Some(newest) = good().next() else { return BTreeSet::new() };
-        // `--accept-uid` also settles a history, but leaves its backups as the last copy of its data.
-        let markers = self.archives.values().flat_map(|contents| &contents.markers);
-        let accepted = markers.filter(|it| it.verdict == Verdict::Accepted);
-        let accepted = accepted.map(|marker| marker.began.start()).max();
-        let mut replaced: Vec<Earlier> = good().flat_map(|it| self.lineage(it).earlier).collect();
-        replaced.retain(|it| {
-            it.verdict == Some(Verdict::Restored)
-                || it.is_settled && accepted < Some(it.backup.start())
-        });
+        let lineages: Vec<_> = good().map(|it| (it.archive.uid(), self.lineage(it))).collect();
+        let is_restored = |earlier: &Earlier| earlier.verdict == Some(Verdict::Restored);
+        let began_by_restore = |uid: &str| {
+            lineages
+                .iter()
+                .any(|(of, lineage)| *of == uid && lineage.earlier.iter().any(is_restored))
+        };
+        let mut replaced = Vec::new();
+        for (_, Lineage { began, earlier, .. }) in &lineages {
+            let Some(source) = earlier.iter().rposition(is_restored) else { continue };
+            // Restoring an older history undoes the restores in between. An unrelated etcd has data of its own.
+            let undone = earlier
+                .iter()
+                .take(source + 1)
+                .filter(|it| is_restored(it) || it.is_settled && began_by_restore(&it.uid));
+            // A reverted disk gets the same verdict as a restore, but only a restore raises the revision.
+            replaced.extend(undone.filter(|it| has_jumped(it.backup.revision(), began.revision())));
+        }
         // The backups of a Cluster record its origin as an ancestry instead.
         let branches = Branch::all(&self.catalog.backups, &[self]);
         let heir = branches.iter().find(|branch| branch.uid == newest.archive.uid());

@@ -91,11 +91,11 @@ impl ArchiveSource for SidecarSource {
             .collect()
     }
 
-    /// Without a UID the sidecar's own cluster is meant, and the sidecar is not asked about others.
     fn selects(&self, archive: &ArchivePath) -> bool {
         self.uid.as_deref().is_none_or(|uid| uid == archive.uid())
     }
 
+    /// Without a UID the sidecar's own cluster is meant, and the sidecar is not asked about others.
     async fn namesakes(&self) -> Result<Vec<Backup>> {
         let Some(own) = self.uid() else { return Ok(Vec::new()) };
         let mut seen = BTreeSet::from([own.to_owned()]);

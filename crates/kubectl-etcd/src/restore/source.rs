@@ -73,6 +73,9 @@ impl Source {
             *flag = format!("--uid={uid}");
         }
         if let Some(name) = args.backup.as_ref().filter(|name| !is_backup_id(name)) {
+            if args.uid.is_some() {
+                bail!("a Backup object names its own cluster; omit --uid");
+            }
             let source;
             (source, scope, id) = Self::backup(&kubernetes.get(name).await?)?;
             if args.at.is_none() {
@@ -121,11 +124,13 @@ impl Source {
         })?;
         let (revision, description) = (moment.revision, moment.to_string());
         let mut flags = [scope, &[format!("--at={revision}")]].concat();
-        let plain = [&["show".to_owned(), "--around=0".to_owned()], &flags[..]].concat();
+        let plain = [&["show", "--around=0", "--json"].map(str::to_owned), &flags[..]].concat();
         let is_copied = args.uid.is_some()
             || args.at.is_some() && backup.is_some()
-            // Another history may have the same revision.
-            || args.at.as_deref().is_none_or(is_backup_id) && !sidecar.succeeds(&plain).await?;
+            // Another history may have the same revision, and so may a backup with other users.
+            || args.at.as_deref().is_none_or(is_backup_id)
+                && !(sidecar.succeeds(&plain).await?
+                    && sidecar.json::<Moment>(&plain, None).await?.backup == moment.backup);
         if !is_copied {
             let data = Data::Revision(revision);
             return Ok(Self { data, description, selector: Selector::Flags(flags) });

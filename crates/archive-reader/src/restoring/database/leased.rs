@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use archive::choosing::moment::Moment;
 use archive::choosing::timeline::{Log, Snapshot, Timeline};
+use archive::formats::layout::BackupId;
 use archive::formats::log::{self, Entry, Step};
 use archive::restoring::pieces::Pieces;
 use snapshot::{Database, build};
@@ -21,6 +22,7 @@ use crate::base::error::{Error, Result, blocking};
 use crate::inventory::later_data::{Held, LaterKind, later};
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::RestorePlan;
+use crate::sources::Row;
 
 /// A restore does not wait for a day's change log, so it stops after this many stored bytes, or this many pieces.
 const MAX_LOG_BYTES: u64 = 16 << 20;
@@ -34,6 +36,8 @@ struct LaterChanges {
     pieces: Vec<Step>,
     /// `u64::MAX` if it is unknown how far the later changes go.
     last_revision: u64,
+    /// The newest backup of the plan's archive.
+    newest_backup: Option<BackupId>,
 }
 
 /// Replaces the database by one without leases and their keys.
@@ -82,7 +86,7 @@ impl Reader {
         .await
         {
             Ok(Ok(later)) => later,
-            _ => LaterChanges { pieces: Vec::new(), last_revision: u64::MAX },
+            _ => LaterChanges { pieces: Vec::new(), last_revision: u64::MAX, newest_backup: None },
         };
         let mut later = Box::pin(look_ahead(seen)).await;
         if later.last_revision == restored {
@@ -93,15 +97,7 @@ impl Reader {
             return Ok(None);
         }
         if let Some(uncut) = uncut {
-            let reading = read_watched(uncut, to, move |database| {
-                database.records(|record| {
-                    if record.mod_revision > restored {
-                        holders.add_later(&record);
-                    }
-                })?;
-                Ok(holders)
-            });
-            holders = reading.await?;
+            holders = add_rows(holders, uncut, restored, to).await?;
         }
         let folder = tempfile::tempdir_in(to.folder);
         let folder = folder.map_err(Error::disk(format!("writing in {}", to.folder.display())))?;
@@ -116,16 +112,28 @@ impl Reader {
                 pieces => break pieces,
             }
         };
-        blocking(move || {
+        let (last_revision, newest) = (later.last_revision, later.newest_backup);
+        let adding = blocking(move || {
             if let Ok(Ok(pieces)) = pieces {
                 for step in &later.pieces {
                     let Some(last) = add_piece(&mut holders, &pieces, step, seen) else { break };
                     seen = last;
                 }
             }
-            holders.moved((seen < later.last_revision).then_some(seen))
-        })
-        .await
+            (holders, seen)
+        });
+        let (mut holders, seen) = adding.await?;
+        // A backup shows the later holders, but etcd may have compacted how they came to be. So it rules nothing out.
+        if let Some(id) = newest.filter(|id| {
+            id.revision() > seen && holders.moved(None).is_none_or(|it| !it.is_certain)
+        }) && let Ok(committed) = self.source.manifest(&plan.archive, id).await
+            && let backup = RestorePlan::alone(plan.target, plan.archive.clone(), committed)
+            && let Ok(file) =
+                self.download(&backup, &Destination::new(folder.path(), true, &|_, _| {})).await
+        {
+            holders = add_rows(holders, open(&file.path)?, seen, to).await?;
+        }
+        Ok(holders.moved((seen < last_revision).then_some(seen)))
     }
 
     async fn later_changes(&self, plan: &RestorePlan, after: u64) -> archive::Result<LaterChanges> {
@@ -154,7 +162,9 @@ impl Reader {
         if Box::pin(self.has_later_data_elsewhere(plan)).await? {
             last_revision = u64::MAX;
         }
-        Ok(LaterChanges { pieces, last_revision })
+        let newest_backup =
+            backups.iter().filter(|it| *it.archive() == plan.archive).map(Row::id).max();
+        Ok(LaterChanges { pieces, last_revision, newest_backup })
     }
 
     /// Whether another UID, or an etcd that has replaced the plan's, has stored later data. Its changes are not read,
@@ -169,6 +179,24 @@ impl Reader {
             _ => data.archive != plan.archive,
         }))
     }
+}
+
+/// Adds the changes that a database has after a revision.
+async fn add_rows(
+    mut holders: Holders,
+    file: File,
+    after: u64,
+    to: &Destination<'_>,
+) -> Result<Holders> {
+    let reading = read_watched(file, to, move |database| {
+        database.records(|record| {
+            if record.mod_revision > after {
+                holders.add_later(&record);
+            }
+        })?;
+        Ok(holders)
+    });
+    reading.await
 }
 
 fn holders_in(database: &Database<Counted<'_>>) -> build::Result<Holders> {
