@@ -13,6 +13,8 @@ pub const OTHER_CLUSTER: &str = "--allow-other-cluster";
 const SELECTORS: [&str; 3] = ["--uid", "--backup", "--at"];
 /// The words that may stand between two flags that belong together.
 const LINKS: [&str; 3] = ["and", "together", "with"];
+/// The flags after this need the address of the other store, which the message does not know.
+const IN_THE_COPY: &str = "in the copy; select the earlier data with";
 /// No command has this many different doubts.
 const MOST_REFUSALS: usize = 5;
 
@@ -113,6 +115,7 @@ impl User {
 pub struct Offer {
     words: Vec<String>,
     omits_key: bool,
+    is_elsewhere: bool,
 }
 
 impl Offer {
@@ -139,7 +142,8 @@ pub fn offers(message: &str) -> Vec<Offer> {
         };
         if !is_open {
             let omits_key = words[..index].ends_with(&["omit", "the", "key", "and", "pass"]);
-            offers.push(Offer { words: Vec::new(), omits_key });
+            let is_elsewhere = words[..index].join(" ").ends_with(IN_THE_COPY);
+            offers.push(Offer { words: Vec::new(), omits_key, is_elsewhere });
         }
         if let Some(offer) = offers.last_mut() {
             offer.words.push(flag);
@@ -147,8 +151,9 @@ pub fn offers(message: &str) -> Vec<Offer> {
         index += length;
         is_open = !words[index - 1].ends_with(['.', ',', ';', ')']);
     }
+    offers.retain(|it| !it.is_elsewhere);
     if message.contains("restore it without a key") {
-        offers.push(Offer { words: Vec::new(), omits_key: true });
+        offers.push(Offer { omits_key: true, ..Offer::default() });
     }
     offers
 }
@@ -231,6 +236,14 @@ mod tests {
         assert!(
             found("--strict refuses this; select it with --backup. 3 keys need --at or --uid")
                 .is_empty()
+        );
+    }
+
+    #[test]
+    fn flags_for_the_other_store_are_no_offer() {
+        assert_eq!(
+            found(&format!("they are {IN_THE_COPY} --uid a-1. Or add --uid b-2")),
+            ["--uid=b-2"]
         );
     }
 
