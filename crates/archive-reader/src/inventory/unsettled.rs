@@ -47,7 +47,11 @@ impl fmt::Display for Unsettled {
             Some(_) => "does not have the data of the earlier etcd of this name",
             None => "may lack the data of the earlier etcd of this name",
         })?;
-        f.write_str(if self.is_elsewhere { ", whose backups are in the copy" } else { "" })
+        f.write_str(if self.is_elsewhere {
+            ", whose backups you must read in the copy"
+        } else {
+            ""
+        })
     }
 }
 

@@ -79,7 +79,8 @@ async fn every_stored_kind_is_decoded_as_the_api_server_returns_it_and_can_be_ap
         .map(|it| format!("{}/{}", text(&it["kind"]), text(&it["metadata"]["name"])))
         .collect();
     for arguments in [names.iter().map(String::as_str).collect(), Vec::new()] {
-        let get = [&["get", "-n=shop", "--for-apply"], &arguments[..]].concat();
+        // Both API servers have this namespace, below their own prefixes.
+        let get = [&["get", "-n=shop", "--for-apply", "--strict=false"], &arguments[..]].concat();
         second.kubectl(&["create", "--filename=-"], &plane.sidecar(&get).await?).await?;
         plane.backup().await?;
         let before = plane.sidecar_json(&[&get[..], &["-o=json"]].concat()).await?;
