@@ -74,6 +74,6 @@ async fn the_first_store_is_listed_again_if_a_piece_of_the_earlier_listing_is_go
 
     Box::pin(copier.round(&mut Summary::default())).await.unwrap();
 
-    let copied = copier.to.reader.inventory().await.unwrap();
-    assert!(copied.archives[&archive()].has(&expected));
+    let in_copy = copier.to.reader.inventory().await.unwrap();
+    assert!(in_copy.archives[&archive()].has(&expected));
 }
