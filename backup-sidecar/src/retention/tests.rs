@@ -193,19 +193,3 @@ async fn a_discontinued_log_stays_until_the_user_has_chosen_between_two_etcds() 
         );
     }
 }
-
-#[tokio::test]
-async fn the_last_backup_of_a_cluster_expires_once_its_successor_has_all_its_writes() {
-    for (restored, is_expired) in [(10, true), (9, false)] {
-        let mut story = Story::new(&[]);
-        let last = story.back_up().await;
-        let mut ancestry = archive::formats::manifest::Ancestry::default();
-        ancestry.ancestors.raise(story.archive.uid(), restored);
-        story.archive = ArchivePath::new("shop", "kv", "u2").unwrap();
-        story.back_up_with(|manifest| manifest.ancestry = Some(ancestry).into()).await;
-
-        let unwanted = unwanted(&story.inventory(&[]).await, &Rules::new(keep_last(1), story.now));
-
-        assert_eq!(unwanted.contains(&last), is_expired, "restored from revision {restored}");
-    }
-}

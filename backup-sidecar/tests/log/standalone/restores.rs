@@ -38,8 +38,9 @@ async fn restore(scene: &mut Scene, running: &Standalone, flags: &[&str]) {
     running.process.signal("CONT");
 }
 
+/// Reads even doubtful data, since some of these histories end in a report that nobody has answered.
 async fn has_latest(store: &Archive, value: &str, more: &[&str]) {
-    let words = [&["get", "/fig", "--at=latest"], more].concat();
+    let words = [&["get", "/fig", "--at=latest", "--strict=false"], more].concat();
     until(&format!("the latest value is {value}"), async || {
         (store.run(&words).await.stdout == value).then_some(())
     })
@@ -145,7 +146,7 @@ async fn a_restore_between_the_newest_backup_and_the_end_of_the_log_is_another_h
         restore_saved(&mut scene, &[]).await;
         scene.put("restored").await;
         let running = Standalone::start(&scene, policy, &[]).await;
-        let latest = scene.archive.run(&["get", "/fig", "--at=latest"]).await;
+        let latest = scene.archive.run(&["get", "/fig", "--at=latest", "--strict=false"]).await;
         assert_eq!(latest.stdout, "restored", "{policy}: {latest:?}");
         running.stop().await;
     }
@@ -153,7 +154,7 @@ async fn a_restore_between_the_newest_backup_and_the_end_of_the_log_is_another_h
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn only_the_archives_that_it_has_left_expire() {
+async fn only_the_archives_that_it_has_left_expire_and_each_keeps_its_last_backup() {
     // Nothing here reads a backup, which would keep it for a day.
     let mut scene = with_undone_writes().await;
     let copy = Archive::in_a_folder();
@@ -190,11 +191,12 @@ async fn only_the_archives_that_it_has_left_expire() {
     scene.archive.age(25);
     let running = Standalone::start(&scene, WITH_LOG, &flags).await;
     for store in [&scene.archive, &copy] {
-        until("the history that was restored has expired", async || {
+        until("only the last backup is left", async || {
             let count = |part| files(store, &left, part).len();
-            (count("manifest-") == 0 && count("/log/") == 0).then_some(())
+            (count("manifest-") == 1 && count("/log/") == 0).then_some(())
         })
         .await;
+        assert_eq!(files(store, &left, &name).len(), 1);
     }
     running.stop().await;
     assert_eq!(files(&scene.archive, &followed, ""), of_follow);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use archive::formats::layout::ArchivePath;
 use archive::formats::lineage::{Earlier, Lineage, Verdict};
 
-use super::{ancestry::branch::Branch, items::Inventory};
+use super::items::Inventory;
 use crate::base::revision_jump::has_jumped;
 
 impl Inventory {
@@ -31,21 +31,12 @@ impl Inventory {
             // A reverted disk gets the same verdict as a restore, but only a restore raises the revision.
             replaced.extend(undone.filter(|it| has_jumped(it.backup.revision(), began.revision())));
         }
-        // The backups of a Cluster record its origin as an ancestry instead.
-        let branches = Branch::all(&self.catalog.backups, &[self]);
-        let heir = branches.iter().find(|branch| branch.uid == newest.archive.uid());
         let unsettled = self.unsettled(newest);
         let mut archives = self.catalog.archives();
         archives.retain(|archive| {
             let (uid, last) =
                 (archive.uid(), self.backups_of(archive).map(|it| it.id.start()).max());
-            let is_ancestor =
-                newest.ancestry.as_ref().is_some_and(|it| it.ancestors.get(uid).is_some())
-                    && branches
-                        .iter()
-                        .any(|it| it.uid == uid && heir.is_some_and(|heir| heir.supersedes(it)));
-            (is_ancestor
-                || replaced.iter().any(|it| it.uid == uid && Some(it.backup.start()) >= last))
+            replaced.iter().any(|it| it.uid == uid && Some(it.backup.start()) >= last)
                 && *archive != newest.archive
                 && unsettled.iter().all(|it| it.archive != *archive)
         });
