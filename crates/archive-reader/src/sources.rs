@@ -25,6 +25,9 @@ use jiff::Timestamp;
 
 use crate::inventory::backup::Backup;
 
+/// How often the log is listed again because the writer has merged pieces meanwhile.
+pub(crate) const RELISTS: usize = 3;
+
 pub(crate) type OnProgress<'a> = &'a (dyn Fn(u64, u64) + Sync);
 
 /// A backup in a source's list.

@@ -21,7 +21,7 @@ use crate::reading::opened::{OpenStore, Opened};
 use crate::retention::how_to_retire;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
-use log::{LogState, log_of, replaced_at};
+use log::{Depth, LogState, log_of, replaced_at};
 use unrecorded::warn_of_unrecorded;
 
 #[derive(Debug, clap::Args)]
@@ -76,7 +76,8 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         }
         if is_good {
             let replaced = replaced_at(backup, &backups);
-            let checking = log_of(&opened, backup, replaced, &args, &mut timelines);
+            let depth = Depth { is_one_of_all: args.all, rebuilds: args.change_log };
+            let checking = log_of(&opened, backup, replaced, depth, &mut timelines);
             let (before, after) = Box::pin(checking).await;
             if let Some(before) = &before {
                 line = format!("{line}; {}", before.message);

@@ -13,7 +13,8 @@ use archive::listing::catalogue::Committed;
 use crate::base::error::{Error, Result};
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::RestorePlan;
-use crate::restoring::database::{RELISTS, log_error};
+use crate::restoring::database::log_error;
+use crate::sources::RELISTS;
 
 impl Reader {
     /// If the plan uses a backup alone, switches to the first stored way to the same revision that is undamaged. Keeps

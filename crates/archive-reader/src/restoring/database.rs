@@ -29,11 +29,9 @@ use crate::base::error::{Error, Result, why_unwritten};
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::{RestorePlan, Target};
 use crate::planning::warning::Code;
+use crate::sources::RELISTS;
 use destination::{Destination, Leased};
 use file::DatabaseFile;
-
-/// How often the log is listed again because the writer has merged pieces meanwhile.
-pub(super) const RELISTS: usize = 3;
 
 impl Reader {
     /// Downloads the backup and checks it, and brings it to the revision of the plan. If the log is damaged and

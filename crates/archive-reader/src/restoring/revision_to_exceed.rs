@@ -7,7 +7,7 @@ use api::init_protocol::restore_report::REVISION_JUMP;
 use archive::formats::manifest::Follows;
 use archive::{Error, Result};
 
-use crate::base::cluster_name::has_same_name;
+use crate::base::{cluster_name::has_same_name, error};
 use crate::listing::reader::Reader;
 use crate::planning::caveats::unreadable_folders::{is_later_backup, is_of_other_uid};
 use crate::planning::restore_plan::RestorePlan;
@@ -54,7 +54,7 @@ impl Reader {
         plan: &mut RestorePlan,
         jump: Jump,
         is_strict: bool,
-    ) -> crate::Result<u64> {
+    ) -> error::Result<u64> {
         let why = match jump {
             Jump::By(by) => return Ok(by),
             Jump::Auto => match self.highest_revision(plan).await {
@@ -65,7 +65,7 @@ impl Reader {
         };
         let text = format!("{why}, so clients may have seen higher revisions than etcd will have");
         if is_strict {
-            return Err(crate::Error::Doubtful(format!(
+            return Err(error::Error::Doubtful(format!(
                 "{text}. Pass --bump-revision {REVISION_JUMP} if etcd was not restored since this data, and otherwise \
                  a number that leads beyond its last revision"
             )));

@@ -15,6 +15,13 @@ use crate::plan::Stop;
 
 pub const POLL: Duration = Duration::from_millis(40);
 
+/// What happens to the next command.
+#[derive(Clone, Copy)]
+pub struct Race {
+    pub stop: Stop,
+    pub prunes: bool,
+}
+
 pub struct Gate(pub PathBuf);
 
 impl Gate {

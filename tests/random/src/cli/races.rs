@@ -11,7 +11,7 @@ use testbed::TIMEOUT;
 use super::{
     advice::SKIP_LEASED,
     contents::Object,
-    gate::{Gate, POLL},
+    gate::{Gate, POLL, Race},
     program::{Call, Output},
     world::World,
 };
@@ -23,13 +23,6 @@ use crate::{
 const ENDED_SECONDS: i64 = 11 * 60;
 /// Longer than the log is kept, and than an earlier read protects its backup.
 const EXPIRED_SECONDS: i64 = 25 * 3600;
-
-/// What happens to the next command.
-#[derive(Clone, Copy)]
-pub struct Race {
-    stop: Stop,
-    prunes: bool,
-}
 
 impl World {
     /// Returns false unless the command was held, and a piece was deleted meanwhile.

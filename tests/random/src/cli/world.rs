@@ -21,10 +21,10 @@ use super::{
     contents::Catalog,
     etcd::{FIRST_TOKEN, Site},
     folders::files,
+    gate::Race,
     keyring::{Held, Keyring},
     objects::{ApiObject, Registry},
     program::{ABORTED, Call, Output, tool},
-    races::Race,
     spelling::Spelling,
     store::{Store, mount_memory},
 };

@@ -9,7 +9,7 @@ use archive_reader::{Backup, Catalog, Error, LogFinding};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::{VerifyArgs, unrecorded::warn_of_unrecorded};
+use super::unrecorded::warn_of_unrecorded;
 use crate::cli::commands::history::is_stale;
 use crate::reading::opened::{OpenStore, temporary_folder};
 use crate::terminal::output;
@@ -17,6 +17,14 @@ use crate::terminal::progress::Bar;
 
 /// How often the log after a backup is read while merging and retention keep changing it.
 const MAX_ATTEMPTS: u32 = 10;
+
+/// What the flags ask of the check.
+#[derive(Clone, Copy)]
+pub(super) struct Depth {
+    /// Whether the other backups are verified too.
+    pub(super) is_one_of_all: bool,
+    pub(super) rebuilds: bool,
+}
 
 /// The result for a part of the change log.
 #[derive(Clone, Debug, Serialize)]
@@ -60,7 +68,7 @@ pub(super) async fn log_of(
     opened: &OpenStore,
     backup: &Backup,
     replaced: Option<Timestamp>,
-    args: &VerifyArgs,
+    depth: Depth,
     timelines: &mut BTreeMap<ArchivePath, Timeline>,
 ) -> (Option<LogResult>, Option<LogResult>) {
     let bar = Bar::new("reading the change log", opened.is_quiet);
@@ -83,8 +91,8 @@ pub(super) async fn log_of(
             return results;
         }
         let before =
-            if args.change_log { Some(before(opened, timeline, backup, &bar).await) } else { None };
-        let after = after(opened, timeline, backup, replaced, args, &bar).await.transpose();
+            if depth.rebuilds { Some(before(opened, timeline, backup, &bar).await) } else { None };
+        let after = after(opened, timeline, backup, replaced, depth, &bar).await.transpose();
         let [before, after] =
             [before, after].map(|it| it.map(|it| it.unwrap_or_else(LogResult::from)));
         attempts += 1;
@@ -137,15 +145,16 @@ async fn after(
     timeline: &Timeline,
     backup: &Backup,
     replaced: Option<Timestamp>,
-    args: &VerifyArgs,
+    depth: Depth,
     bar: &Bar,
 ) -> anyhow::Result<Option<LogResult>> {
     if timeline.logs.iter().all(|log| log.runs.is_empty()) {
         return Ok(None);
     }
     let reader = &opened.reader;
-    let Some(found) =
-        reader.verify_log(timeline, backup, args.all, temporary_folder()?.path()).await?
+    let Some(found) = reader
+        .verify_log(timeline, backup, depth.is_one_of_all, temporary_folder()?.path())
+        .await?
     else {
         return Ok(None);
     };
@@ -158,7 +167,7 @@ async fn after(
         return Ok(Some(LogResult { found: LogState::Failed, message }));
     }
     // Up to the next backup, that one's comparison rebuilds the log.
-    if args.change_log && !found.ends_at_backup {
+    if depth.rebuilds && !found.ends_at_backup {
         reader
             .rebuild_to_end(timeline, backup, temporary_folder()?.path(), &|done, all| {
                 bar.bytes(done, all);

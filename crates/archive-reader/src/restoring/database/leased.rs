@@ -12,7 +12,6 @@ use archive::restoring::pieces::Pieces;
 use snapshot::{Database, build};
 use tokio::time::timeout;
 
-use super::RELISTS;
 use super::destination::{Destination, create};
 use super::file::{DatabaseFile, MovedLocks};
 use super::holders::Holders;
@@ -22,7 +21,7 @@ use crate::base::error::{Error, Result, blocking};
 use crate::inventory::later_data::{Held, LaterKind, later};
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::RestorePlan;
-use crate::sources::Row;
+use crate::sources::{RELISTS, Row};
 
 /// A restore does not wait for a day's change log, so it stops after this many stored bytes, or this many pieces.
 const MAX_LOG_BYTES: u64 = 16 << 20;
