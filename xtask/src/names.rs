@@ -99,7 +99,10 @@ fn commands(page: &str) -> Vec<String> {
 fn variables(page: &str) -> impl Iterator<Item = String> {
     let words = page.split(|it: char| !it.is_alphanumeric() && it != '_');
     let is_variable = |word: &&str| {
-        word.contains('_') && !word.ends_with('_') && !word.contains(char::is_lowercase)
+        word.contains('_')
+            && !word.ends_with('_')
+            && word.contains(char::is_uppercase)
+            && !word.contains(char::is_lowercase)
     };
     words.filter(is_variable).map(|name| format!("variable {name}"))
 }

@@ -275,7 +275,7 @@ async fn a_namespace_may_be_below_several_prefixes() {
     scene.change(&keys.map(|key| (key, &b""[..]))).await;
     let one = "-n shop --at 6 --etcd-prefix /kubernetes.io";
     let both = format!("{one} --etcd-prefix /openshift.io --etcd-prefix kubernetes.io/");
-    for command in ["keys", "get", "diff", "put-back"] {
+    for command in ["keys", "get", "diff", "put-back --settle=false"] {
         let refused = scene.run(&format!("{command} {one}")).await;
         assert!(refused.fails(1).contains("pass --etcd-prefix"), "{command}: {refused:?}");
         let run = scene.ok(&format!("{command} {one} --strict=false")).await;
@@ -293,7 +293,7 @@ async fn a_namespace_may_be_below_several_prefixes() {
     let run = scene.run(&format!("get secret/d {both}")).await;
     assert!(run.fails(1).contains("shop/d and /openshift.io/secrets/shop/d)"), "{run:?}");
 
-    scene.ok(&format!("put-back {both} --yes")).await;
+    scene.ok(&format!("put-back {both} --settle=false --yes")).await;
     let client = scene.cluster.client(0).await;
     for key in keys {
         assert_eq!(client.get_prefix(key.as_bytes()).await.unwrap().len(), 1, "{key}");

@@ -177,7 +177,10 @@ async fn a_compacted_key_must_have_the_value_that_the_log_has() {
     let follow = scene.spawn(&[]);
     scene.is_protected("after").await;
     follow.stop().await;
-    assert_eq!(scene.archive.run(&["get", "/token", "--at=latest"]).await.stdout, "other");
+    assert_eq!(
+        scene.archive.run(&["get", "/token", "--at=latest", "--strict=false"]).await.stdout,
+        "other"
+    );
 }
 
 #[tokio::test]
@@ -219,7 +222,10 @@ async fn etcd_must_not_have_a_key_from_a_compacted_revision_that_the_log_has_spe
     let follow = scene.spawn(&[]);
     scene.is_protected("after").await;
     follow.stop().await;
-    assert_eq!(scene.archive.run(&["get", "/a", "--at=latest"]).await.stdout, "first");
+    assert_eq!(
+        scene.archive.run(&["get", "/a", "--at=latest", "--strict=false"]).await.stdout,
+        "first"
+    );
 }
 
 #[tokio::test]

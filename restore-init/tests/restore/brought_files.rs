@@ -35,16 +35,20 @@ async fn an_encrypted_file_is_restored_with_its_key_and_delta_snapshots_are_name
     let keys = Keys::read(key.as_ref()).unwrap();
     let encrypted = keys.encrypt(keys.current().unwrap(), "any path", &original.snapshot());
     fs::write(&file, encrypted.unwrap()).unwrap();
-    fs::write(delta, "[]").unwrap();
+    fs::write(&delta, "[]").unwrap();
 
     let refused = Program::from(&file, &target, V).run().await.failed(2, "BadInput");
     assert!(refused.message.contains("--key-file"), "{refused:?}");
-    let run = async || Program::from(&file, &target, V).args(["--key-file", &key]).run().await;
+    let program = || Program::from(&file, &target, V).args(["--key-file", &key]);
+    let refused = program().run().await.failed(3, "Inexact");
+    assert!(refused.message.contains("reach revision 999,"), "{refused:?}");
+    let run = async || program().args(["--allow-inexact"]).run().await;
     let ended = run().await;
     assert!(ended.stderr.contains("reach revision 999,"), "{ended:?}");
     ended.restored();
     assert_eq!(run().await.code, Some(0));
     target.check(V, &contents(V, original.place(), &[])).await;
+    fs::remove_file(delta).unwrap();
     drills::run(drill(&file).args(["--key-file", &key]), DrillResult::Proven).await;
 }
 

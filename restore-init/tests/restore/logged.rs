@@ -270,7 +270,13 @@ async fn passwords_behind_a_hole_or_after_the_last_change_count_too() {
 async fn a_log_that_does_not_fit_on_the_disk_is_not_left_out() {
     let (logged, target) = (Logged::start(V).await, Target::new());
     let _disk = Disk::new(target.folder.path(), 200);
-    File::options().write(true).open(&logged.piece).unwrap().set_len(250 << 20).unwrap();
+    // A piece has at most 64 MiB, so it takes several to fill the disk.
+    let time = logged.piece.to_str().unwrap().rsplit('-').next().unwrap();
+    std::fs::remove_file(&logged.piece).unwrap();
+    for revision in logged.first_half + 1..=logged.last {
+        let piece = logged.piece.with_file_name(format!("{revision:016x}-{revision:016x}-{time}"));
+        File::create(piece).unwrap().set_len(60 << 20).unwrap();
+    }
 
     let report = Program::new(&logged.backup, &target, V).run().await.failed(1, "NoSpace");
 

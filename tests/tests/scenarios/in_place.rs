@@ -51,38 +51,43 @@ async fn a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_
         has_passwords(&cluster).await?;
         backup_now(sandbox, "with-passwords").await?;
         cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
-        let client = Box::pin(cluster.client()).await?;
-        tests::keys::fill(&client, "shop/").await?;
-        let revision = client.put(b"shop/last", b"good").await?;
-        let (good, objects) = (all_keys(&cluster).await?, surroundings(sandbox).await?);
-        client.put(b"shop/last", b"a mistake").await?;
-        let mut writer = Writer::start(cluster.clone());
-        writer.wait_for_puts(10, TIMEOUT).await?;
+        let rolling_back = async {
+            let client = Box::pin(cluster.client()).await?;
+            tests::keys::fill(&client, "shop/").await?;
+            let revision = client.put(b"shop/last", b"good").await?;
+            let (good, objects) = (all_keys(&cluster).await?, surroundings(sandbox).await?);
+            client.put(b"shop/last", b"a mistake").await?;
+            let mut writer = Writer::start(cluster.clone());
+            writer.wait_for_puts(10, TIMEOUT).await?;
 
-        start(sandbox, "back", json!({"target": {"revision": revision}})).await?;
-        let is_stored = |it: &api::resources::status::ClusterStatus| {
-            it.in_place_restores.iter().any(|it| it.undo.is_some())
+            start(sandbox, "back", json!({"target": {"revision": revision}})).await?;
+            let is_stored = |it: &api::resources::status::ClusterStatus| {
+                it.in_place_restores.iter().any(|it| it.undo.is_some())
+            };
+            cluster.until("the present data is stored", TIMEOUT, is_stored).await?;
+            writer.halt().await?;
+            let acknowledged = writer.stats().acknowledged;
+            let undo = ends(sandbox, "back", Succeeded).await?.undo_backup.context("no undo")?;
+            same(&good, &all_keys(&cluster).await?)?;
+            has_passwords(&cluster).await?;
+            let saved =
+                request(sandbox.api::<Backup>().get(&undo)).await?.status.unwrap_or_default();
+            ensure!(saved.kept && saved.reason.as_deref() == Some("before-restore"), "{saved:?}");
+            let raised = Box::pin(cluster.client()).await?.put(b"shop/after", b"1").await?;
+            ensure!(Some(raised) > saved.revision, "revision {raised} was used before");
+
+            restore(sandbox, "undo", json!({"backup": undo})).await?;
+            cluster.ready(3).await?;
+            Box::pin(check(&cluster, acknowledged)).await?;
+            let keys = all_keys(&cluster).await?;
+            ensure!(
+                keys.iter().any(|it| it.value == b"a mistake")
+                    && keys.iter().all(|it| it.key != b"shop/after")
+            );
+            ensure!(surroundings(sandbox).await? == objects, "a Service or a Secret has changed");
+            Ok(())
         };
-        cluster.until("the present data is stored", TIMEOUT, is_stored).await?;
-        writer.halt().await?;
-        let acknowledged = writer.stats().acknowledged;
-        let undo = ends(sandbox, "back", Succeeded).await?.undo_backup.context("no undo")?;
-        same(&good, &all_keys(&cluster).await?)?;
-        has_passwords(&cluster).await?;
-        let saved = request(sandbox.api::<Backup>().get(&undo)).await?.status.unwrap_or_default();
-        ensure!(saved.kept && saved.reason.as_deref() == Some("before-restore"), "{saved:?}");
-        let raised = Box::pin(cluster.client()).await?.put(b"shop/after", b"1").await?;
-        ensure!(Some(raised) > saved.revision, "revision {raised} was used before");
-
-        restore(sandbox, "undo", json!({"backup": undo})).await?;
-        cluster.ready(3).await?;
-        Box::pin(check(&cluster, acknowledged)).await?;
-        let keys = all_keys(&cluster).await?;
-        ensure!(
-            keys.iter().any(|it| it.value == b"a mistake")
-                && keys.iter().all(|it| it.key != b"shop/after")
-        );
-        ensure!(surroundings(sandbox).await? == objects, "a Service or a Secret has changed");
+        sandbox.feature("a restore in place and its undo", rolling_back).await?;
 
         let choosing = async {
             let at = Box::pin(locks::a_moved_lock_is_refused(sandbox, &cluster)).await?;

@@ -20,7 +20,7 @@ async fn flags(line: &str) -> BTreeSet<String> {
     let (list, _) = help.split_once("\nExamples:").unwrap();
     let is_entry = |row: &&str| row.starts_with("  -") || row.starts_with("      --");
     let columns = list.lines().filter(is_entry).filter_map(|row| row.trim().split("  ").next());
-    let words = columns.flat_map(|column| column.split([' ', ',']));
+    let words = columns.flat_map(|column| column.split([' ', ',', '=', '[']));
     words.filter(|word| word.starts_with("--")).map(str::to_owned).collect()
 }
 

@@ -68,7 +68,7 @@ async fn earlier_value(store: &Archive, message: &str) -> String {
 
 /// The new etcd's changes are not missing from the earlier data, but the user must learn of them.
 async fn assert_printed_fetch_is_exact(store: &Archive, message: &str) {
-    let fetched = fetch(store, &words(message, "--uid", 7)).await;
+    let fetched = fetch(store, &words(message, "--uid", 6)).await;
     assert!(fetched.code == Some(0) && fetched.stdout.contains("\"LaterData\""), "{fetched:?}");
 }
 
