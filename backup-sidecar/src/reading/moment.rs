@@ -17,13 +17,12 @@ use crate::terminal::progress::Bar;
 pub(crate) const HELP: &str = "A revision, a time such as 2026-11-24T03:00:00Z or '10m ago', a backup's ID, or \
                                `latest`, which is the end of the change log";
 
-pub(crate) const STRICT: &str = "Refuse if the result may not be what you mean. The message names the flag that settles \
-                                 that doubt, and --strict=false accepts all doubts";
+pub(crate) const STRICT: &str =
+    "Refuse if the result may not be what you mean. Pass =false to accept all doubts";
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct ChoiceArgs {
-    /// Use this backup alone. With a moment or a range, start from it, as for a revision that was written twice.
-    /// `latest` includes the change log
+    /// Use this backup alone. With a moment or a range, start from it. `latest` includes the change log
     // The full path makes clap parse the whole `Option`.
     #[arg(long, value_name = "ID", default_value = LATEST, value_parser = named_backup)]
     pub backup: std::option::Option<BackupId>,

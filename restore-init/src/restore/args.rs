@@ -27,8 +27,7 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     pub allow_inexact: bool,
 
-    /// Refuse if the result may not be what you mean. The message names the flag that settles that doubt, and
-    /// --strict=false accepts all doubts
+    /// Refuse if the result may not be what you mean. Pass =false to accept all doubts
     #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_value_t = true, default_missing_value = "true", hide_possible_values = true)]
     pub strict: bool,
@@ -51,8 +50,8 @@ pub(crate) struct RunArgs {
     #[arg(long, conflicts_with = "bump_revision")]
     pub keep_revisions: bool,
 
-    /// Leave out all leases and their keys, such as locks and leader keys. If one has changed hands since the moment,
-    /// you must pass this or --skip-leased=false, which gives it back to its former holder
+    /// Leave out all leases and their keys, such as locks and leader keys. With =false, former holders get
+    /// their locks back
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           hide_possible_values = true)]
     pub skip_leased: Option<bool>,

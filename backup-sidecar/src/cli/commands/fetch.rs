@@ -51,8 +51,8 @@ pub(crate) struct FetchArgs {
           hide_possible_values = true)]
     pub keep_history: Option<bool>,
 
-    /// Leave out all leases and their keys, such as locks and leader keys. If one has changed hands since the moment,
-    /// you must pass this or --skip-leased=false, which gives it back to its former holder
+    /// Leave out all leases and their keys, such as locks and leader keys. With =false, former holders get
+    /// their locks back
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           hide_possible_values = true, requires = "output")]
     pub skip_leased: Option<bool>,
