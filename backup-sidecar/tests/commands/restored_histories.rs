@@ -79,7 +79,10 @@ async fn a_restore_releases_only_the_history_that_it_came_from() {
         let first = archive.take(&cluster, &[]).await.id.to_string();
         drop(cluster);
         let other = testbed::cluster::Cluster::start(Version::V3_6, 1).await;
-        other.etcdctl("put /other data");
+        // Backups of the same revision and second would have the same ID.
+        for _ in 0..2 {
+            other.etcdctl("put /other data");
+        }
         let uid = archive.take(&other, &[]).await.cluster.uid;
         let second = archive.take(&other, &["--accept-uid", &uid]).await.id.to_string();
         drop(other);
