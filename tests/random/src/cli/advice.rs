@@ -207,7 +207,7 @@ impl Output {
         self.is_redirected() || self.has_added("--strict")
     }
 
-    /// Whether a refusal has made the user select the data anew.
+    /// Whether a refusal has made the user select the data again.
     pub fn is_redirected(&self) -> bool {
         SELECTORS.iter().any(|it| self.has_added(it))
     }
