@@ -101,7 +101,7 @@ pub use values::observed::{
 };
 pub use values::plan::{ImageToPull, Phase, Plan, PodData, RecordChange, Requeue, Step};
 pub use values::preflight::Preflight;
-pub use values::question::{RecoveryQuestion, resolve_command};
+pub use values::question::{Question, Subject, resolve_command};
 pub use values::record::{
     FailedTemplate, Hibernation, InPlaceRestore, Record, RecordedMember, Restore, RestoreCause,
     RestoreStage, RunningCluster,

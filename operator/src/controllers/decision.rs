@@ -168,14 +168,15 @@ fn question_of(
     cluster: &ValidatedCluster,
     of_start: Option<Question>,
 ) -> Option<Question> {
-    if matches!(plan.phase, Phase::Creating | Phase::Failed) {
-        let mut asked = of_start.filter(|_| plan.step.is_none() && cluster.blocked().is_none())?;
-        if plan.phase == Phase::Creating {
-            asked.reason = reason::CREATING.into();
-        }
-        return Some(asked);
+    if let Some(asked) = &plan.question {
+        return Some(questions::of_planner(asked.clone(), plan.phase));
     }
-    Some(questions::of_recovery(plan.question.clone()?, plan.phase))
+    let waits = matches!(plan.phase, Phase::Creating | Phase::Failed) && plan.step.is_none();
+    let mut asked = of_start.filter(|_| waits && cluster.blocked().is_none())?;
+    if plan.phase == Phase::Creating {
+        asked.reason = reason::CREATING.into();
+    }
+    Some(asked)
 }
 
 /// The spec as far as it can be followed now, and what is wrong with it.

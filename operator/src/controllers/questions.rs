@@ -4,7 +4,7 @@
 
 use api::names::condition::reason;
 use api::resources::status::{ClusterStatus, Question};
-use planner::{APPROVAL, Phase, RecoveryQuestion};
+use planner::{APPROVAL, Phase, Subject};
 
 use crate::spec::question;
 
@@ -32,10 +32,13 @@ impl Questions {
 }
 
 /// The planner's question, for a plan in this phase.
-pub fn of_recovery(asked: RecoveryQuestion, phase: Phase) -> Question {
-    let reason = if phase == Phase::NoQuorum { reason::NO_QUORUM } else { reason::QUORUM_LOST };
-    let recover = question::choice(APPROVAL, asked.approval, asked.effect, asked.gives_up);
-    question::question(reason, asked.problem, vec![recover])
+pub fn of_planner(asked: planner::Question, phase: Phase) -> Question {
+    let (reason, annotation) = match asked.subject {
+        Subject::Recovery if phase == Phase::NoQuorum => (reason::NO_QUORUM, APPROVAL),
+        Subject::Recovery => (reason::QUORUM_LOST, APPROVAL),
+    };
+    let choice = question::choice(annotation, asked.approval, asked.effect, asked.gives_up);
+    question::question(reason, asked.problem, vec![choice])
 }
 
 /// For a reconcile that has made no plan. Only the questions of conditions that outlast it stay, because the operator no

@@ -22,7 +22,7 @@ use crate::values::desired::{Desired, QuorumLossPolicy};
 use crate::values::inputs::Inputs;
 use crate::values::observed::{MemberPod, Observed};
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
-use crate::values::question::{RecoveryQuestion, resolve_command};
+use crate::values::question::{Question, Subject, resolve_command};
 use crate::values::record::{Restore, RestoreCause, RestoreStage};
 
 /// Records a recovery, or says what it waits for. A recovery whose plan no longer works also starts over here. That is
@@ -69,7 +69,8 @@ pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
         // The answer overwrites the annotation, so it must repeat the members that are already declared lost.
         let given_up: Vec<_> =
             gone_names(desired, loss).chain(loss.unmanaged.declared_names()).collect();
-        let question = RecoveryQuestion {
+        let question = Question {
+            subject: Subject::Recovery,
             problem: format!("{message}; {request}"),
             effect: how,
             gives_up: lost_writes(loss, &stage),
@@ -110,7 +111,7 @@ pub(crate) fn with_question(inputs: Inputs<'_>, plan: Plan) -> Plan {
 
 /// Asks whether the unmanaged members that are left are lost. The answer also names the managed voters that are gone,
 /// so that it approves the recovery too.
-fn unmanaged_question(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<RecoveryQuestion> {
+fn unmanaged_question(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<Question> {
     let problem = format!("no quorum answers; {}", loss.unmanaged.problem()?);
     let names = loss.unmanaged.names().join(", ");
     let of_survivors =
@@ -124,7 +125,8 @@ fn unmanaged_question(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<RecoveryQ
     };
     let given_up: Vec<_> =
         gone_names(inputs.desired, loss).chain(loss.unmanaged.all_names()).collect();
-    Some(RecoveryQuestion {
+    Some(Question {
+        subject: Subject::Recovery,
         problem,
         effect: format!(
             "the operator stops waiting for {names}; if no majority is left then, it recovers the cluster from the \

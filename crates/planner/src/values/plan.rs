@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::values::backups::BackupRef;
 use crate::values::databases::Alarm;
-use crate::values::question::RecoveryQuestion;
+use crate::values::question::Question;
 use crate::values::record::{FailedTemplate, Hibernation, InPlaceRestore, Restore, RunningCluster};
 use crate::values::revision::{Image, Rollout};
 use crate::values::version::Version;
@@ -20,8 +20,8 @@ pub struct Plan {
     pub step: Option<Step>,
     /// The image that the next member of an upgrade gets. It is pulled on that member's node in advance.
     pub image_to_pull: Option<ImageToPull>,
-    /// What a person must decide before a recovery can go on.
-    pub question: Option<RecoveryQuestion>,
+    /// What a person must decide before the operator can go on.
+    pub question: Option<Question>,
     /// When to reconcile again without an event.
     pub requeue: Requeue,
 }

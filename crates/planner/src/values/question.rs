@@ -1,10 +1,12 @@
-//! The one decision that the planner leaves to a person.
+//! The decisions that the planner leaves to a person.
 
 use crate::values::names::ClusterName;
 
-/// A recovery that waits for the annotation [`crate::APPROVAL`].
+/// A step that gives up data, and therefore waits for an annotation of the Cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecoveryQuestion {
+pub struct Question {
+    /// What is asked, which determines the annotation.
+    pub subject: Subject,
     /// Why the operator does not decide by itself.
     pub problem: String,
     /// What it does after the approval.
@@ -13,6 +15,13 @@ pub struct RecoveryQuestion {
     pub gives_up: String,
     /// The complete value of the annotation.
     pub approval: String,
+}
+
+/// What a [`Question`] is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Subject {
+    /// A recovery, which waits for [`crate::APPROVAL`].
+    Recovery,
 }
 
 /// The command that answers the operator's questions, in backticks.

@@ -115,7 +115,7 @@ impl Cluster {
     }
 
     /// The question that the plan waits on. Its message must name the command that shows it.
-    pub(crate) fn question(&self) -> planner::RecoveryQuestion {
+    pub(crate) fn question(&self) -> planner::Question {
         let plan = self.plan();
         assert!(plan.message.contains("`kubectl etcd resolve orders -n prod`"), "{}", plan.message);
         plan.question.unwrap()
