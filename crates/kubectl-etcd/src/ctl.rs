@@ -1,19 +1,17 @@
-//! `ctl`: runs etcdctl as root, in a member's pod or on the user's machine.
+//! `ctl`: runs etcdctl as root on the user's machine, or else in a member's pod.
 
 mod command;
 mod in_pod;
 mod local;
 mod member;
-mod route;
 mod secrets;
 mod tunnel;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use api::resources::Cluster;
 
 use self::command::Command;
 use self::member::Members;
-use self::route::{Facts, Login, Password, Route};
 use self::secrets::Certificate;
 use self::tunnel::Tunnel;
 use crate::args::CtlArgs;
@@ -22,51 +20,46 @@ use crate::output;
 use crate::sidecar::Exited;
 
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &CtlArgs) -> Result<()> {
-    let command = Command::parse(&args.args);
-    if command.names_endpoints() {
-        output::error(
-            "the plugin sets etcdctl's endpoints; to choose a member, pass --member POD before `--`",
-        );
-        return Err(Exited(2).into());
-    }
+    let command = Command::parse(&args.args).map_err(|refusal| {
+        output::error(&refusal.to_string());
+        Exited(2)
+    })?;
     let cluster: Cluster = Box::pin(kubernetes.get(&args.cluster)).await?;
     let members = Box::pin(Members::find(kubernetes, &cluster, args.member.as_deref())).await?;
     let member = &members.chosen;
-    // The operator's certificate is root's then, whatever the answer would be.
-    let skips_probe = member.port.has_client_pair
-        && secrets::certificate_name(&cluster).is_some()
-        && command.must_run_locally();
-    let login = if skips_probe {
-        Login::Unknown
-    } else {
-        Box::pin(in_pod::login(kubernetes, member, cluster.spec.auth.is_some())).await?
-    };
-    let facts = Facts {
-        port: member.port,
-        login,
-        has_certificate: secrets::certificate_name(&cluster).is_some(),
-        lacks_quorum: member.lacks_quorum,
-        is_before_3_6: member.is_before_3_6,
-    };
-    let Route::Local { uses_tls, password } = route::choose(&command, facts) else {
+    member.check_memory(&command)?;
+    if let Err(missing) = local::check_version(&command).await {
+        ensure!(!cluster.spec.enables_auth() && in_pod::can_run(member, &command), missing);
         return Box::pin(in_pod::run(kubernetes, member, &command)).await;
-    };
+    }
 
-    local::check_version(&command).await?;
+    let has_certificate = secrets::certificate_name(&cluster).is_some();
+    let uses_tls = member.port.serves_tls && (has_certificate || !member.port.serves_plain);
     let certificate = if uses_tls {
         Some(Box::pin(Certificate::read(kubernetes, &cluster)).await?)
     } else {
         None
     };
-    let is_root = certificate.as_ref().is_some_and(Certificate::is_root);
-    let user = if is_root || password == Password::Unused {
-        None
+    let tunnel = Box::pin(Tunnel::open(kubernetes, &members)).await?;
+    let has_login =
+        command.has_own_login() || certificate.as_ref().is_some_and(Certificate::is_root);
+    // Only an anonymous client can find out whether etcd wants a login.
+    let is_needed =
+        if has_login || uses_tls { None } else { Box::pin(local::needs_login(&tunnel)).await? };
+    // A login waits for a quorum even if authentication is off, so a password is never sent needlessly.
+    let may_help = !has_login && !member.lacks_quorum && (uses_tls || cluster.spec.auth.is_some());
+    let user = if is_needed.unwrap_or(may_help) {
+        Box::pin(secrets::root(kubernetes, &cluster, is_needed.is_some())).await?
     } else {
-        Box::pin(secrets::root(kubernetes, &cluster, password == Password::Required)).await?
+        None
     };
+    ensure!(
+        user.is_none() || !command.reveals_environment(),
+        "etcdctl would reveal root's password in its debug output or to the program that it starts; add \
+         --user=NAME after `--`, and etcdctl asks for that user's password"
+    );
     if user.is_some() && member.lacks_quorum {
         output::warn("the cluster has no quorum, which etcd needs for a login with a password");
     }
-    let tunnel = Box::pin(Tunnel::open(kubernetes, &members)).await?;
     Box::pin(local::run(&command, &tunnel, certificate.as_ref(), user.as_ref())).await
 }

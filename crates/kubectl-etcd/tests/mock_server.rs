@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test stops where it fails")]
 
+#[path = "mock_server/ctl.rs"]
+mod ctl;
 #[path = "mock_server/deletion.rs"]
 mod deletion;
 #[path = "mock_server/installation.rs"]

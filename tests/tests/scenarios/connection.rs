@@ -39,6 +39,7 @@ pub(crate) async fn applications_write_while_authentication_is_switched_on(
     Box::pin(writes_from_outside(sandbox, ready.leader()?, &tls)).await?;
     application(sandbox, cluster, "before").await?;
     Box::pin(crate::ctl::passes_on_input_exit_code_and_a_snapshot(sandbox)).await?;
+    Box::pin(crate::ctl::the_pods_etcdctl_handles_only_small_data(sandbox)).await?;
     let annotations = client_service(sandbox).await?.annotations().clone();
     ensure!(annotations.contains_key("example.com/a"), "{annotations:?}");
     let pod = ready.leader()?.name_any();

@@ -17,7 +17,32 @@ ctl get || echo "exit code $?"
 ctl --command-timeout 1m snapshot save "$TMPDIR/kv.db"
 grep -q ctl/key "$TMPDIR/kv.db"
 ctl del ctl/key
+
+# Each of these prints the password if etcdctl has it.
+password=$(kubectl get secret kv-root -o jsonpath='{.data.password}' --ignore-not-found | base64 -d)
+for line in 'lock ctl/lock env' '--debug get ctl/key' 'get ctl/key'; do
+  GODEBUG=http2debug=2 ctl $line 2>&1 | grep -cF -e "${password:-no password}" | sed 's/^[1-9].*/revealed/'
+done
 "#;
+
+/// The plugin finds no etcdctl. The two values together exceed what the pod's etcdctl may receive.
+const IN_POD: &str = r#"
+plugin=$(command -v kubectl-etcd)
+ctl() { PATH=/missing "$plugin" ctl kv -- "$@"; }
+zeros() { head -c "$1" /dev/zero; }
+ctl endpoint hashkv --cluster -w table
+zeros 1200000 | ctl put ctl/a
+zeros 1200000 | ctl put ctl/b
+test "$(ctl get ctl/a | wc -c)" -gt 1200000
+ctl get --prefix ctl/ 2>&1 | grep -a 'received message larger than max'
+zeros 500000000 | ctl put ctl/c 2>&1 | grep 'trying to send message larger than max'
+test "$(ctl del --prefix ctl/)" = 2
+"#;
+
+/// For the cluster `kv`, without authentication.
+pub(crate) async fn the_pods_etcdctl_handles_only_small_data(sandbox: &Sandbox) -> Result<()> {
+    Shell::new(sandbox).await?.run(IN_POD).await.map(drop)
+}
 
 /// For the cluster `kv`.
 pub(crate) async fn passes_on_input_exit_code_and_a_snapshot(sandbox: &Sandbox) -> Result<()> {
@@ -28,6 +53,7 @@ pub(crate) async fn passes_on_input_exit_code_and_a_snapshot(sandbox: &Sandbox) 
     for expected in ["ctl/key\ntwo\nlines\n", member.as_str(), "exit code 128"] {
         ensure!(output.contains(expected), "{expected:?} is missing from:\n{output}");
     }
+    ensure!(!output.contains("revealed"), "root's password was printed:\n{output}");
     let files: Vec<_> = folder.path().read_dir()?.collect::<Result<_, _>>()?;
     ensure!(files.len() == 1, "more than the snapshot is left: {files:?}");
     Ok(())

@@ -13,18 +13,24 @@ use super::tunnel::Tunnel;
 use crate::sidecar::Exited;
 
 const DOWNLOAD: &str = "get it from https://github.com/etcd-io/etcd/releases";
-const VERSION_TIMEOUT: Duration = Duration::from_secs(30);
+/// For the plugin's own questions. etcdctl gives up sooner.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// etcd's answers to a client that has not logged in. They are part of its API (`rpctypes`).
+const REFUSALS: [&str; 3] = ["user name is empty", "user name not found", "permission denied"];
+/// The default of 2 seconds is short for a detour through Kubernetes. The user's flags come later, so they win.
+const DIAL_TIMEOUT: &str = "--dial-timeout=10s";
 /// Ctrl-C also reaches etcdctl, which then needs the connection to release a lock.
 const GRACE: Duration = Duration::from_secs(5);
 /// The exit code of a shell's command after Ctrl-C.
 const INTERRUPTED: u8 = 130;
 
 pub(super) async fn check_version(command: &Command<'_>) -> Result<()> {
-    let minor = if command.needs_3_6() { 6 } else { 5 };
+    // From 3.5.22 on, etcdctl 3.5 ignores the proxy that leads to the other members.
+    let minor = if command.needs_3_6() || command.visits_all_members() { 6 } else { 5 };
     let needs = format!("this command needs etcdctl 3.{minor} or newer on your machine");
     let mut etcdctl = program();
     let asking = Box::pin(etcdctl.arg("version").stdin(Stdio::null()).output());
-    let answer = tokio::time::timeout(VERSION_TIMEOUT, asking).await;
+    let answer = tokio::time::timeout(TIMEOUT, asking).await;
     let printed = match answer.context("`etcdctl version` did not finish within 30 s")? {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             bail!("{needs}, but there is none on the PATH; {DOWNLOAD}")
@@ -44,11 +50,29 @@ fn version(printed: &str) -> Option<(u32, u32)> {
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
-/// Without the user's `ETCDCTL_` variables: they are meant for another etcd, and etcdctl exits if one repeats a flag.
+/// Asks etcd, because authentication can also be turned on by hand or come with a backup. `None` if it does not say.
+/// A serializable read needs no quorum.
+pub(super) async fn needs_login(tunnel: &Tunnel<'_>) -> Result<Option<bool>> {
+    let mut etcdctl = program();
+    etcdctl.arg(format!("--endpoints=http://{}", tunnel.address)).arg(DIAL_TIMEOUT);
+    etcdctl.args(["get", "kubectl-etcd", "--consistency=s", "--keys-only"]).stdin(Stdio::null());
+    let answer = tokio::select! {
+        answer = tokio::time::timeout(TIMEOUT, Box::pin(etcdctl.output())) => answer,
+        error = Box::pin(tunnel.serve()) => return Err(error),
+    };
+    let answer = answer.context("the member does not answer; choose another with --member")??;
+    let complaint = String::from_utf8_lossy(&answer.stderr);
+    let is_refused = REFUSALS.into_iter().any(|it| complaint.contains(it));
+    Ok((is_refused || answer.status.success()).then_some(is_refused))
+}
+
+/// Without the user's `ETCDCTL_` variables, which are meant for another etcd, and those that log requests with their
+/// passwords. Windows ignores the case of names.
 fn program() -> tokio::process::Command {
     let mut etcdctl = tokio::process::Command::new("etcdctl");
     for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("ETCDCTL_") {
+        let upper = name.to_string_lossy().to_uppercase();
+        if ["ETCDCTL_", "GODEBUG", "GRPC_"].into_iter().any(|it| upper.starts_with(it)) {
             etcdctl.env_remove(name);
         }
     }
@@ -89,8 +113,7 @@ async fn execute(
 ) -> Result<ExitStatus> {
     let (mut etcdctl, address) = (program(), tunnel.address);
     let scheme = if certificate.is_some() { "https" } else { "http" };
-    // The default of 2 seconds is short for a detour through Kubernetes. The user's flags come later, so they win.
-    etcdctl.arg(format!("--endpoints={scheme}://{address}")).arg("--dial-timeout=10s");
+    etcdctl.arg(format!("--endpoints={scheme}://{address}")).arg(DIAL_TIMEOUT);
     let mut files = Vec::new();
     if let Some(Certificate { chain, key, ca }) = certificate {
         for (flag, content) in [("cert", Some(chain)), ("key", Some(key)), ("cacert", ca.as_ref())]
@@ -112,7 +135,7 @@ async fn execute(
         etcdctl.env("HTTPS_PROXY", format!("http://{address}"));
         etcdctl.env_remove("NO_PROXY").env_remove("no_proxy");
     }
-    let mut child = etcdctl.args(command.args).spawn().context("cannot run etcdctl")?;
+    let mut child = etcdctl.args(command.line()).spawn().context("cannot run etcdctl")?;
     let status = tokio::select! {
         status = child.wait() => status?,
         error = Box::pin(tunnel.serve()) => return Err(error),

@@ -1,17 +1,21 @@
 //! Chooses the member that etcdctl talks to.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use api::names::{annotations, labels};
-use api::resources::Cluster;
 use api::resources::status::{Health, Phase, Role};
+use api::resources::{Cluster, quantity};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::ListParams;
 
-use super::route::Port;
+use super::command::Command;
 use crate::kubernetes::Kubernetes;
 
 pub(super) const CONTAINER: &str = "etcd";
+/// etcd's default for `--max-request-bytes`.
+const LARGEST_VALUE: u128 = 3 << 19;
+/// etcd copies an answer, and frees the copies late. Four reads of 60 MB in a row took it from 130 to 380 MB.
+const MEMORY_PER_BYTE: u128 = 6;
 
 pub(super) struct Members {
     pub chosen: Member,
@@ -24,6 +28,16 @@ pub(super) struct Member {
     pub port: Port,
     pub lacks_quorum: bool,
     pub is_before_3_6: bool,
+    memory_limit: Option<u128>,
+    bytes_in_use: Option<u128>,
+}
+
+/// What a member's client port serves. During a change of TLS, that differs from the spec and between members.
+pub(super) struct Port {
+    pub serves_plain: bool,
+    pub serves_tls: bool,
+    /// With `TLS.auto`, the pod has a client certificate. It names no user.
+    pub has_client_pair: bool,
 }
 
 impl Members {
@@ -62,25 +76,42 @@ impl Members {
 
 impl Member {
     fn of(cluster: &Cluster, pod: &Pod) -> Self {
-        let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-        let etcd = containers.filter(|it| it.name == CONTAINER);
-        let args: Vec<&String> = etcd.flat_map(|it| it.args.iter().flatten()).collect();
+        let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+        let etcd = containers.find(|it| it.name == CONTAINER);
+        let args = etcd.and_then(|it| it.args.as_deref()).unwrap_or_default();
         let urls = args.iter().find_map(|it| it.strip_prefix("--listen-client-urls="));
-        let serves_tls = urls.is_some_and(|it| it.contains("https://"));
+        let limit = etcd.and_then(|it| it.resources.as_ref()?.limits.as_ref()?.get("memory"));
+        let rows = cluster.status.iter().flat_map(|status| &status.member_statuses);
         let phase = cluster.status.as_ref().and_then(|status| status.phase);
         let version = pod.annotations().get(annotations::ETCD_VERSION);
         Self {
             name: pod.name_any(),
             port: Port {
                 serves_plain: urls.is_none_or(|it| it.contains("http://")),
-                serves_tls,
+                serves_tls: urls.is_some_and(|it| it.contains("https://")),
                 has_client_pair: args.iter().any(|it| it.starts_with("--client-cert-file=")),
             },
             // The status is stale while no operator runs.
             lacks_quorum: matches!(phase, Some(Phase::NoQuorum | Phase::QuorumLost))
                 && !is_ready(pod),
             is_before_3_6: version.is_some_and(|it| it.starts_with("3.5.")),
+            memory_limit: limit.and_then(|it| quantity::bytes(&it.0)),
+            bytes_in_use: rows.filter_map(|row| row.db_size_in_use_bytes?.try_into().ok()).max(),
         }
+    }
+
+    /// etcd builds a whole answer in memory, wherever etcdctl runs.
+    pub fn check_memory(&self, command: &Command<'_>) -> Result<()> {
+        let Some(room) = self.memory_limit.map(|it| it / MEMORY_PER_BYTE) else { return Ok(()) };
+        let values = (room / LARGEST_VALUE).max(1);
+        ensure!(
+            self.bytes_in_use.is_some_and(|it| it <= room)
+                || command.most_values().is_some_and(|it| u128::from(it) <= values),
+            "this command can load the whole database, which could exceed the memory limit of {}; use `get` with \
+             --limit={values} and no sorting or revision filter, or read a backup with `kubectl etcd keys`",
+            self.name
+        );
+        Ok(())
     }
 }
 
