@@ -1,6 +1,7 @@
 //! `kubectl etcd ctl`, as a step of scenarios whose clusters differ in TLS and passwords.
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 use tests::scenario::Sandbox;
 
 use crate::shell::Shell;
@@ -19,7 +20,8 @@ grep -q ctl/key "$TMPDIR/kv.db"
 ctl del ctl/key
 
 # Each of these prints the password if etcdctl has it.
-password=$(kubectl get secret kv-root -o jsonpath='{.data.password}' --ignore-not-found | base64 -d)
+secret=$(kubectl get etcd kv -o jsonpath='{.spec.auth.rootSecret}')
+password=$(kubectl get secret "${secret:-kv-root}" -o jsonpath='{.data.password}' --ignore-not-found | base64 -d)
 for line in 'lock ctl/lock env' '--debug get ctl/key' 'get ctl/key'; do
   GODEBUG=http2debug=2 ctl $line 2>&1 | grep -cF -e "${password:-no password}" | sed 's/^[1-9].*/revealed/'
 done
@@ -57,4 +59,31 @@ pub(crate) async fn passes_on_input_exit_code_and_a_snapshot(sandbox: &Sandbox) 
     let files: Vec<_> = folder.path().read_dir()?.collect::<Result<_, _>>()?;
     ensure!(files.len() == 1, "more than the snapshot is left: {files:?}");
     Ok(())
+}
+
+/// 60 MB fit the member's memory as one answer, and 80 MB may not.
+const LARGE_READS: &str = r#"
+plugin=$(command -v kubectl-etcd)
+ctl() { kubectl etcd ctl kv -- --command-timeout=1m "$@"; }
+fill() { for key in $(seq "$@"); do head -c 1000000 /dev/zero | ctl put "k$key"; done; }
+field() { kubectl get "$1" -o jsonpath="{.status.$2}"; }
+fill 60
+test "$(ctl get k --prefix -w json | wc -c)" -gt 80000000
+PATH=/missing "$plugin" ctl kv -- get k --prefix -w json 2>&1 | grep 'install it on your machine'
+fill 61 80
+until test "$(field etcd/kv 'memberStatuses[0].dbSizeInUseBytes')" -gt 70000000; do sleep 1; done
+ctl get k --prefix 2>&1 | grep -a 'could exceed the memory limit'
+test "$(field "pod/$(field etcd/kv 'memberStatuses[0].name')" 'containerStatuses[0].restartCount')" = 0
+"#;
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_large_read_kills_no_member() -> Result<()> {
+    Sandbox::run("ctl", async |sandbox| {
+        let resources = json!({"requests": {"cpu": "50m"}, "limits": {"memory": "400Mi"}});
+        let spec = json!({"size": 1, "pod": {"resources": resources}});
+        sandbox.cluster("kv", spec).await?.ready(1).await?;
+        Shell::new(sandbox).await?.run(LARGE_READS).await.map(drop)
+    })
+    .await
 }
