@@ -127,6 +127,7 @@
     - operator/src/status/maintenance_events.rs
   features:
     compaction and defragmentation of a full database: resize::a_cluster_keeps_its_members_until_it_is_recreated_and_shrinks
+    giving up the old revisions of a full database: resize::a_cluster_keeps_its_members_until_it_is_recreated_and_shrinks
     corrupt members: healing::a_cluster_is_healed_until_it_loses_its_quorum
 
 - area: backups

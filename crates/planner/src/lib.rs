@@ -89,7 +89,7 @@ pub use values::circumstances::{Circumstances, InPlace, UnusableCertificates};
 pub use values::commands::{etcdctl_command, status_command};
 pub use values::databases::{
     Alarm, AlarmKind, AutoCompaction, Database, DatabaseState, FailedTask, MaintenanceTask,
-    RunningTask,
+    RunningTask, Usage,
 };
 pub use values::desired::{APPROVAL, Desired, OldMembers, QuorumLossPolicy};
 pub use values::healing::{Healing, Outage};

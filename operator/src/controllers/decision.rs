@@ -27,7 +27,7 @@ use crate::observe::pods::foreign_data;
 use crate::observe::refused_pods::member_key;
 use crate::observe::state::ClusterState;
 use crate::observe::{
-    adoption, divergence, earlier_cluster, exposure, in_place, migration, name_clash,
+    adoption, databases, divergence, earlier_cluster, exposure, in_place, migration, name_clash,
     replaced_stateful_set,
 };
 use crate::spec::pod_template::PodTemplate;
@@ -109,6 +109,7 @@ pub async fn decide(
     current.observed.archive = Box::pin(archive(&current, &ctx.backup.watches, from)).await;
     cluster.problems.extend(needed_backup::problems(&current, &cluster.held_encryption));
     let report = ctx.backup.watches.report(&cluster.uid);
+    databases::add_store(&mut current.observed.space, &report);
     let narrowed = divergence::narrow(current.observed.archive.clone(), &current, &report);
     let open_choice = narrowed.as_ref().err().cloned();
     current.observed.archive =

@@ -36,6 +36,7 @@ pub fn of_planner(asked: planner::Question, phase: Phase) -> Question {
     let (reason, annotation) = match asked.subject {
         Subject::Recovery if phase == Phase::NoQuorum => (reason::NO_QUORUM, APPROVAL),
         Subject::Recovery => (reason::QUORUM_LOST, APPROVAL),
+        Subject::Compaction => (reason::NO_SPACE, api::names::annotations::COMPACT),
     };
     let choice = question::choice(annotation, asked.approval, asked.effect, asked.gives_up);
     question::question(reason, asked.problem, vec![choice])

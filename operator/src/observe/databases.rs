@@ -11,6 +11,7 @@ use planner::{Alarm, AlarmKind, Database, DatabaseState};
 use crate::observe::corruption::Corruption;
 use crate::observe::etcd::EtcdState;
 use crate::observe::etcd_container;
+use crate::sidecar::watch::SidecarReport;
 use crate::spec::in_place;
 
 /// etcd's quota if none is configured (`DefaultQuotaBytes` in `server/storage/quota.go`).
@@ -41,6 +42,15 @@ pub fn read(
         revision: statuses.values().map(|status| status.revision).max().unwrap_or_default(),
         ..DatabaseState::default()
     }
+}
+
+/// Adds how far the store reaches. The last report of a sidecar that is unreachable may be outdated.
+pub fn add_store(space: &mut DatabaseState, seen: &SidecarReport) {
+    let Some(report) = seen.status.as_ref().filter(|_| seen.unreachable.is_none()) else { return };
+    let intact =
+        report.store.check().filter(|it| it.missing_object.is_none() && it.unreadable.is_none());
+    space.stored = intact.and_then(|it| it.plan.as_ref()).map_or(0, |plan| plan.revision);
+    space.is_logging = report.log.as_ref().is_some_and(|log| log.problem.is_none());
 }
 
 /// The revision of etcd's users and roles, for the last backup before all members stop. Each read adds an entry to

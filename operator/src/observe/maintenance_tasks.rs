@@ -6,20 +6,25 @@
 
 #[cfg(test)]
 pub(crate) mod tests;
+mod usage;
 
 use std::collections::BTreeMap;
 
+use etcd::MemberClient;
 use futures::FutureExt;
 use jiff::{SignedDuration, Timestamp};
 use planner::{
-    AutoCompaction, Database, DatabaseState, FailedTask, MaintenanceTask, Members, RunningTask,
+    AlarmKind, AutoCompaction, Database, DatabaseState, FailedTask, MaintenanceTask, Members,
+    RunningTask, Usage,
 };
 use tokio_util::task::AbortOnDropHandle;
 
 /// The revision is noted this many times in the period of auto-compaction.
 const NOTES: i32 = 20;
+/// The pause between two measurements of a full database.
+const PAUSE: SignedDuration = SignedDuration::from_secs(15);
 
-type Call = AbortOnDropHandle<Result<(), etcd::Error>>;
+type Call<T = ()> = AbortOnDropHandle<Result<T, etcd::Error>>;
 
 /// The task that runs, and the results of earlier ones.
 #[derive(Default)]
@@ -29,6 +34,10 @@ pub struct MaintenanceTasks {
     compacted: Option<(i64, Timestamp)>,
     defragmented: BTreeMap<u32, Timestamp>,
     revisions: BTreeMap<Timestamp, i64>,
+    usage: Option<Usage>,
+    measuring: Option<Call<Usage>>,
+    /// When the running measurement began, or else when the last one ended.
+    measured: Timestamp,
 }
 
 impl MaintenanceTasks {
@@ -69,6 +78,41 @@ impl MaintenanceTasks {
             databases: databases.databases.into_iter().map(with_time).collect(),
             ..databases
         }
+    }
+
+    /// Adds what a full database holds, and measures that again beside any task. Users may delete keys or compact.
+    pub fn with_usage(
+        &mut self,
+        databases: DatabaseState,
+        reader: Option<&MemberClient>,
+        now: Timestamp,
+    ) -> DatabaseState {
+        let Some(reader) = reader else { return databases };
+        if databases.alarms.iter().all(|alarm| alarm.kind != AlarmKind::NoSpace) {
+            (self.usage, self.measuring) = (None, None);
+            return databases;
+        }
+        if let Some(ended) = self.measuring.as_mut().and_then(FutureExt::now_or_never) {
+            match ended {
+                Ok(Ok(usage)) => {
+                    // A compaction frees space that only a later defragmentation shows.
+                    if self.usage.replace(usage).map_or(1, |last| last.oldest) != usage.oldest {
+                        self.defragmented.retain(|_, at| *at > self.measured);
+                    }
+                }
+                error => tracing::warn!(?error, "measuring a full database failed"),
+            }
+            (self.measuring, self.measured) = (None, now);
+        }
+        let state = DatabaseState { usage: self.usage, compacted: self.compacted, ..databases };
+        if self.measuring.is_none() && now.duration_since(self.measured).abs() >= PAUSE {
+            // Keys can only be deleted meanwhile, so an open question stays true and need not change.
+            let current = self.usage.filter(|it| it.revision == state.revision);
+            let known = state.spare_history().or(current);
+            let task = tokio::spawn(usage::measure(reader.clone(), state.revision, known, now));
+            (self.measuring, self.measured) = (Some(AbortOnDropHandle::new(task)), now);
+        }
+        state
     }
 
     /// Notes the result of the task, if it has ended.

@@ -151,8 +151,11 @@ pub async fn read(
     let now = clock::now();
     let volumes = history.lost_volume_nodes.date(&pods, volumes, now);
     let databases = databases::read(&pods, &etcd, record::cluster_id(&cluster));
+    let reader = etcd.list.as_ref().map(|(_, reader)| reader);
+    let databases = history.maintenance.with_usage(databases, reader, now);
     let databases =
         history.maintenance.add_to(databases, spec::auto_compaction(&cluster.spec), now);
+    let approved = cluster.annotations().get(api::names::annotations::COMPACT).cloned();
     let member_pods = member_pods(caches, &name, &pods, &claims, &nodes, &etcd);
     let member_pods = history.crash_loops.date(&pods, member_pods, now);
     let revisions =
@@ -178,7 +181,7 @@ pub async fn read(
         leaderless: etcd.stranded(record::cluster_id(&cluster)),
         has_traces: lost_status::has_traces(caches, &cluster, &name),
         revisions,
-        space: DatabaseState { auth_revision, ..databases },
+        space: DatabaseState { auth_revision, approved, ..databases },
         // The caller adds what depends on the spec.
         archive: Archive::Unknown("it has not been contacted".into()),
         source: RestoreSource::None,

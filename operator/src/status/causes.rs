@@ -137,6 +137,9 @@ impl Situation<'_> {
             (PROGRESSING, status::TRUE, _) => Some(Need::Work),
             (PROGRESSING, _, why) => self.of_standstill(why, all),
             (DEGRADED, status::TRUE, reason::FAILED_CREATE) => Some(self.of_refusal()),
+            (DEGRADED, status::TRUE, reason::NO_SPACE) => {
+                self.plan.question.as_ref().map(|_| Need::User)
+            }
             (AUTH_READY, status::FALSE, reason::AUTH_REQUIRED) => Some(Need::Arrival),
             // Unlike the plan's message, this one says how to compare the members.
             (DEGRADED, status::TRUE, reason::CORRUPT)

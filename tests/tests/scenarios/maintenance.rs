@@ -4,15 +4,16 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::reason;
+use api::names::condition::{self, reason};
 use api::resources::status::{ClusterStatus, MemberStatus};
 use etcd::{Error, MemberClient};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, ip_of, until};
 
-use crate::data::backup_now;
+use crate::data::{backup_now, is_logged};
 use crate::lifecycle::shared::emptied;
 use crate::name_clash::wait_for_event;
 
@@ -61,6 +62,94 @@ pub(crate) async fn a_full_cluster_takes_deletes_and_then_writes_again(
     let sizes = Box::pin(database_sizes(cluster)).await?;
     ensure!(sizes.iter().any(|size| *size < 8 * MEGABYTE), "none has shrunk: {sizes:?}");
     Ok(())
+}
+
+/// The cluster must have the [`small_quota`]. Its last ten revisions still have the keys that one request has deleted.
+pub(crate) async fn one_answer_frees_the_space_of_deleted_keys(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<()> {
+    fill_until(cluster, "delete keys", |number| number).await?;
+    let client = cluster.client().await?;
+    let mut deletion = client.transaction();
+    for it in client.get_prefix(b"fill/").await? {
+        deletion.delete(&it.key, it.mod_revision);
+    }
+    ensure!(deletion.commit().await?.is_empty(), "a key has changed");
+    sandbox.offers(cluster, "compact").await?;
+    let conditions = cluster.status().await?.conditions;
+    let is_stalled =
+        |it: &Condition| it.type_ == condition::STALLED && it.reason == reason::NO_SPACE;
+    ensure!(conditions.iter().any(is_stalled), "{conditions:?}");
+    sandbox.resolve(cluster, "compact").await?;
+    accepts_writes(cluster).await?;
+    cluster.ready(3).await.map(drop)
+}
+
+/// One member is silent while it is defragmented, and the default auto-compaction keeps an hour.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_cluster_that_is_full_again_and_again_needs_one_answer_each_time() -> Result<()> {
+    Sandbox::run("full-asks", async |sandbox| {
+        let store = BackupStore::bucket(sandbox).await?;
+        let backup = store.policy(&json!({"changeLog": {}}));
+        let spec = json!({"size": 1, "etcd": {"quotaBackendBytes": "16Mi"}, "backup": backup});
+        let cluster = sandbox.cluster("kv", spec).await?;
+        cluster.until("the change log runs", TIMEOUT, is_logged).await?;
+        let client = cluster.client().await?;
+
+        let status = fill_until(&cluster, "kubectl etcd resolve", |_| 0).await?;
+        let questions = format!("{:?}", status.records().questions);
+        ensure!(questions.contains("can still be restored"), "{questions}");
+        sandbox.resolve(&cluster, "compact").await?;
+        accepts_writes(&cluster).await?;
+        let log = cluster.status().await?.backup_service_status.and_then(|it| it.change_log);
+        ensure!(log.as_ref().is_some_and(|it| it.holes.is_empty()), "{log:?}");
+
+        for is_compacted_by_hand in [false, true] {
+            sandbox.say(&format!("live keys fill it; compacted by hand: {is_compacted_by_hand}"));
+            fill_until(&cluster, "delete keys", |number| number).await?;
+            for number in 4..100 {
+                client.delete(format!("fill/{number}").as_bytes()).await?;
+            }
+            if is_compacted_by_hand {
+                client.compact(client.status().await?.revision, COMPACTION).await?;
+            } else {
+                sandbox.resolve(&cluster, "compact").await?;
+            }
+            accepts_writes(&cluster).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Writes to the keys with these numbers until the status has these words, since the operator first makes what room it
+/// can. Returns that status.
+async fn fill_until(
+    cluster: &TestCluster,
+    words: &str,
+    key: impl Fn(u32) -> u32,
+) -> Result<ClusterStatus> {
+    let (client, value, mut written) = (cluster.client().await?, vec![7; MEGABYTE / 5], 0);
+    until(words, TIMEOUT, async || {
+        while client.put(format!("fill/{}", key(written)).as_bytes(), &value).await.is_ok() {
+            written += 1;
+        }
+        let status = cluster.status().await?;
+        let message = status.message.clone().unwrap_or_default();
+        Ok(if message.contains(words) { Poll::Ready(status) } else { Poll::Pending(message) })
+    })
+    .await
+}
+
+async fn accepts_writes(cluster: &TestCluster) -> Result<()> {
+    let client = cluster.client().await?;
+    until("a write", TIMEOUT, async || Ok(Poll::Ready(client.put(b"fig", b"again").await?)))
+        .await?;
+    let is_over =
+        |status: &ClusterStatus| status.conditions.iter().all(|it| it.reason != reason::NO_SPACE);
+    cluster.until("the status says so", TIMEOUT, is_over).await.map(drop)
 }
 
 /// The NOSPACE alarm is stored in the database, so a backup has it too.

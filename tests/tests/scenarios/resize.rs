@@ -96,6 +96,8 @@ async fn a_cluster_keeps_its_members_until_it_is_recreated_and_shrinks() -> Resu
         sandbox.feature("members added by hand", step).await?;
         let step = maintenance::a_full_cluster_takes_deletes_and_then_writes_again(sandbox, &first);
         sandbox.feature("compaction and defragmentation of a full database", step).await?;
+        let step = maintenance::one_answer_frees_the_space_of_deleted_keys(sandbox, &first);
+        sandbox.feature("giving up the old revisions of a full database", step).await?;
 
         let step = lifecycle::a_cluster_recreated_at_once_is_a_new_etcd_cluster(sandbox, &first);
         let second = sandbox.feature("reuse of a name", step).await?;

@@ -192,6 +192,9 @@ pub const LATEST_REVISION: &str = "etcd.coreos.com/latest-revision";
 /// On a `Cluster`, set by users: the ID of the backup that a recovery starts from if the store has two histories.
 pub const RECOVER_FROM: &str = "etcd.coreos.com/recover-from";
 
+/// On a `Cluster`, set by users: `ETCD-CLUSTER-ID:REVISION`, to compact a full etcd up to that revision.
+pub const COMPACT: &str = "etcd.coreos.com/compact";
+
 /// On a `Cluster`, set by users: unless it is `false`, the policy in `deploy/deletion-protection.yaml` refuses to delete
 /// the Cluster.
 pub const DELETION_PROTECTION: &str = "etcd.coreos.com/deletion-protection";

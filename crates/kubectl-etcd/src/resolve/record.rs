@@ -11,9 +11,10 @@ use serde_json::json;
 use crate::kubernetes::Kubernetes;
 
 /// Whoever can write a status must not get other annotations set with the user's rights.
-const ANSWERS: [&str; 14] = [
+const ANSWERS: [&str; 15] = [
     annotations::ACCEPT_REVISION,
     annotations::ACKNOWLEDGE_LOSS,
+    annotations::COMPACT,
     "etcd.coreos.com/recover",
     annotations::RECOVER_FROM,
     annotations::RESTORE_FROM,

@@ -104,7 +104,7 @@ pub(crate) fn with_question(inputs: Inputs<'_>, plan: Plan) -> Plan {
         {
             unmanaged_question(inputs, &loss)
         }
-        _ => None,
+        _ => plan.question.clone().filter(|asked| asked.subject != Subject::Recovery),
     };
     Plan { question, ..plan }
 }

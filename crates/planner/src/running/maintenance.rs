@@ -3,12 +3,13 @@
 //! ```text
 //! an alarm of a removed member ──> clear it
 //! NOSPACE ──> compact, as far as auto-compaction goes ──> defragment each member ──> clear the alarm
+//! still full of old revisions ──> ask ──> compact them all ──> defragment each member ──> clear the alarm
 //! much free space ──> defragment each member
 //! ```
 //!
 //! A member does not answer while it is defragmented. So only one member is defragmented at a time, and only while all
-//! are healthy and caught up, no member joins and no image is changed. The leader hands over leadership and comes last.
-//! Nothing is recorded: after a restart the operator decides from the sizes of the databases.
+//! voters are healthy and caught up, no member joins and no image is changed. The leader hands over leadership and comes
+//! last. Nothing is recorded: after a restart the operator decides from the sizes of the databases.
 //!
 //! A wait here does not stop the planner's other rules. Its text becomes part of the status message if none of them has
 //! a step.
@@ -27,6 +28,7 @@ use crate::running::maintenance::defragment::{
 use crate::values::databases::{Alarm, AlarmKind, Database, FailedTask, MaintenanceTask};
 use crate::values::observed::{Member, quorum};
 use crate::values::plan::{Decision, Phase, PlannedStep, Step};
+use crate::values::question::Question;
 
 /// Time until a failed task is tried again. It doubles with each failure that follows.
 const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(10);
@@ -57,10 +59,9 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     let obstacle = obstacle(view);
     // Full means that a NOSPACE alarm is active, whatever the sizes are now.
     if full::is_full(view) {
-        return match obstacle {
-            None => full::next(view),
-            Some(why) => Err(format!("freeing space in the databases is postponed: {why}")),
-        };
+        let Some(why) = obstacle else { return full::next(view) };
+        let wait = format!("freeing space in the databases is postponed: {why}");
+        return full::clear_alarm(view).map(Some).ok_or(wait);
     }
     if let Some(failure) = recent_failure(view) {
         return Err(failure);
@@ -81,6 +82,12 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
         return Err(warning);
     }
     Ok(step)
+}
+
+/// The question that [`next`] waits on. It is asked only while the answer could be carried out.
+pub(crate) fn question(view: &ClusterView<'_>) -> Option<Question> {
+    let may_act = full::is_full(view) && !is_running(view) && obstacle(view).is_none();
+    full::question(view).filter(|_| may_act)
 }
 
 /// Whether free space alone is a reason to defragment now. A full database does not wait for this, because etcd
@@ -137,7 +144,8 @@ fn obstacle(view: &ClusterView<'_>) -> Option<String> {
     if let Some(failure) = recent_failure(view) {
         return Some(failure);
     }
-    if view.learners().next().is_some() {
+    // A learner that is down may stay so for ever. It has no vote, so a full database does not wait for it.
+    if view.learners().any(|learner| is_healthy(view, learner) || !full::is_full(view)) {
         return Some("a member is joining".into());
     }
     // Only a change of image that is under way counts. A recorded rollout does not, so that a full database need not
@@ -146,7 +154,7 @@ fn obstacle(view: &ClusterView<'_>) -> Option<String> {
         return Some("a member is being upgraded".into());
     }
     let is_ready = |member: &Member| is_healthy(view, member) && has_caught_up(view, member);
-    let member = view.all().find(|member| !is_ready(member))?;
+    let member = view.voters().find(|member| !is_ready(member))?;
     Some(format!("{} is not healthy", view.name(member)))
 }
 

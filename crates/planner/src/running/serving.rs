@@ -96,7 +96,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
     {
         waits = vec![problem];
     }
-    Plan { image_to_pull, ..wait(&view, phase, &waits) }
+    Plan { image_to_pull, question: maintenance::question(&view), ..wait(&view, phase, &waits) }
 }
 
 /// Records that the cluster serves, with its etcd cluster ID. The status lacks that if it was lost, or if the operator
@@ -128,7 +128,9 @@ fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
 fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let has_enough_voters = view.voters_toward_size() >= wanted_members(view);
     let would_lack_quorum = view.healthy_voters() + 1 < quorum(view.voters().count() + 1);
-    if has_enough_voters || would_lack_quorum || scale_up::should_delay_promotion(view) {
+    // A full database may be defragmented beside a learner, and only one voter may change at a time.
+    let must_wait = maintenance::is_running(view) || scale_up::should_delay_promotion(view);
+    if has_enough_voters || would_lack_quorum || must_wait {
         return None;
     }
     let ready = |member: &&Member| member.started && view.health(member) == MemberHealth::Healthy;

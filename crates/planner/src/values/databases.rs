@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 
-/// Which old revisions etcd's auto-compaction keeps. The operator never compacts further.
+/// Which old revisions etcd's auto-compaction keeps. The operator compacts further only with an approval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum AutoCompaction {
     /// All of them.
@@ -37,6 +37,14 @@ pub struct DatabaseState {
     pub past: Option<i64>,
     /// The revision of the operator's last compaction, and its time.
     pub compacted: Option<(i64, Timestamp)>,
+    /// What a full database holds, once that is measured.
+    pub usage: Option<Usage>,
+    /// The revision that the backups and the change log reach. 0 if there are none, or if it is unknown.
+    pub stored: i64,
+    /// Whether the sidecar writes a change log, and reports no problem with it.
+    pub is_logging: bool,
+    /// The value of the annotation that approves a compaction.
+    pub approved: Option<String>,
     /// The running task.
     pub running: Option<RunningTask>,
     /// The last failure, until a task succeeds.
@@ -63,6 +71,19 @@ pub struct Database {
     pub quota: u64,
     /// When the operator last defragmented it.
     pub defragmented: Option<Timestamp>,
+}
+
+/// What a compaction would discard, and what it would leave.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Usage {
+    /// The oldest revision that can still be read.
+    pub oldest: i64,
+    /// The revision at which the keys were measured.
+    pub revision: i64,
+    /// The estimated size in bytes of a database with only those keys.
+    pub live: u64,
+    /// When they were measured.
+    pub at: Timestamp,
 }
 
 /// An alarm of etcd. It stays active until it is cleared.

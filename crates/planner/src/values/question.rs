@@ -22,6 +22,8 @@ pub struct Question {
 pub enum Subject {
     /// A recovery, which waits for [`crate::APPROVAL`].
     Recovery,
+    /// A compaction that makes room in a full database.
+    Compaction,
 }
 
 /// The command that answers the operator's questions, in backticks.

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use planner::{
     Alarm, AlarmKind, AutoCompaction, Database, FailedTask, Image, MaintenanceTask, MemberRevision,
-    NodeState, Phase, PodState, Requeue, RunningTask, Step,
+    NodeState, Phase, PodState, Requeue, RunningTask, Step, Subject, Usage,
 };
 
 use crate::builder::{Cluster, FIRST, ago, cluster, id, now};
@@ -60,6 +60,18 @@ impl Cluster {
 
     fn defragmented(mut self, number: u32, at: Timestamp) -> Self {
         self.observed.space.databases.get_mut(&number).unwrap().defragmented = Some(at);
+        self
+    }
+
+    /// The keys were just measured, and take this much of the quota, in percent.
+    fn live(mut self, percent: u64) -> Self {
+        let (revision, live) = (self.observed.space.revision, QUOTA / 100 * percent);
+        self.observed.space.usage = Some(Usage { oldest: 700, revision, live, at: now() });
+        self
+    }
+
+    fn answered(mut self) -> Self {
+        self.observed.space.approved = Some(self.question().approval);
         self
     }
 
@@ -158,7 +170,7 @@ fn no_member_is_defragmented_while_another_is_unhealthy_or_a_task_is_running() {
     let mut compacting = fragmented.clone();
     let task = MaintenanceTask::Compact { revision: 9 };
     compacting.observed.space.running = Some(RunningTask { task, since: now() });
-    for busy in [
+    let all = vec![
         fragmented.clone().down(SECOND),
         fragmented.clone().terminating(SECOND),
         fragmented.clone().answering_on(SECOND, NodeState::Away(now())),
@@ -166,7 +178,8 @@ fn no_member_is_defragmented_while_another_is_unhealthy_or_a_task_is_running() {
         fragmented.clone().defragmenting(SECOND),
         behind,
         compacting,
-    ] {
+    ];
+    for busy in all {
         assert_eq!(busy.step(), None, "{busy:?}");
     }
     let joining = fragmented.size(4).unstarted(7).step();
@@ -267,13 +280,13 @@ fn an_alarm_is_cleared_only_when_there_is_enough_free_space() {
 
 #[test]
 fn a_database_that_defragmentation_does_not_shrink_is_reported() {
-    let full = full(97).compacts(AutoCompaction::Periodic(SignedDuration::from_hours(1)));
+    let full = full(97).live(96);
     let minutes = |minutes| ago(SignedDuration::from_mins(minutes));
     let done = |cluster: Cluster, number| cluster.defragmented(number, minutes(59));
     let stuck = (FIRST..FIRST + 3).fold(full, done);
     let plan = stuck.plan();
-    assert_eq!(plan.step, None);
-    for words in ["97 % of the quota of orders-0004", "delete keys", "1h", "quotaBackendBytes"] {
+    assert_eq!((plan.step, plan.question), (None, None));
+    for words in ["96 % of the quota", "delete keys", "quotaBackendBytes"] {
         assert!(plan.message.contains(words), "{words}: {}", plan.message);
     }
     // Compacted space counts as in use until the next write, and a full database takes none.
@@ -282,6 +295,131 @@ fn a_database_that_defragmentation_does_not_shrink_is_reported() {
     assert_eq!(compacted.step(), Some(Step::Defragment { number: SECOND }));
     let done = |cluster: Cluster, number| cluster.defragmented(number, minutes(60));
     assert!((FIRST..FIRST + 3).fold(stuck, done).step().is_some());
+}
+
+/// Defragmenting has not helped.
+fn still_full() -> Cluster {
+    let done =
+        |cluster: Cluster, number| cluster.defragmented(number, ago(SignedDuration::from_secs(9)));
+    (FIRST..FIRST + 3).fold(full(99), done)
+}
+
+const COMPACT: Option<Step> = Some(Step::Compact { revision: 5_000 });
+
+#[test]
+fn one_answer_compacts_and_defragments_a_database_that_is_full_of_old_revisions() {
+    let hourly = AutoCompaction::Periodic(SignedDuration::from_hours(1));
+    for setting in [AutoCompaction::Off, hourly, AutoCompaction::Revision(9_000)] {
+        let full = still_full().compacts(setting).live(5);
+        let (message, question) = (full.waits(), full.question());
+        assert!(!message.contains("delete"), "{message}");
+        assert_eq!(question.subject, Subject::Compaction);
+        assert!(question.gives_up.contains("revisions 700 to 4999"), "{question:?}");
+        let mut answered = full.answered();
+        assert_eq!(answered.step(), COMPACT);
+        answered.observed.space.compacted = Some((5_000, now()));
+        assert_eq!(answered.step(), Some(Step::Defragment { number: SECOND }));
+    }
+}
+
+#[test]
+fn a_compaction_is_offered_only_if_it_makes_room_and_nothing_less_does() {
+    assert!(still_full().live(85).plan().question.is_some());
+    let mut compacted = still_full().live(5);
+    compacted.observed.space.usage.as_mut().unwrap().oldest = 5_000;
+    for (cluster, helps_to_delete) in
+        [(still_full(), false), (compacted, false), (still_full().live(86), true)]
+    {
+        let message = cluster.waits();
+        assert_eq!(cluster.plan().question, None, "{message}");
+        assert!(message.contains("spec.etcd.quotaBackendBytes"), "{message}");
+        assert_eq!(message.contains("delete keys"), helps_to_delete, "{message}");
+    }
+    let mut has_room = still_full().live(5);
+    has_room.observed.space.alarms.clear();
+    for cluster in [
+        has_room,
+        full(99).live(5),
+        running(full(99), "3.6.4").live(5),
+        still_full().live(5).compacts(AutoCompaction::Revision(10)),
+        still_full().live(5).down(THIRD),
+    ] {
+        assert_eq!(cluster.plan().question, None, "{cluster:?}");
+    }
+}
+
+#[test]
+fn an_answer_that_stays_approves_no_later_compaction() {
+    let mut again = still_full().live(5).answered();
+    again.observed.space.revision = 9_000;
+    let again = again.live(5);
+    assert_eq!(again.step(), None);
+    assert_eq!(again.answered().step(), Some(Step::Compact { revision: 9_000 }));
+}
+
+#[test]
+fn the_question_says_whether_the_store_has_the_revisions() {
+    for (stored, words) in
+        [(0, "no backup"), (4_999, "lacks those after 4999"), (5_000, "can still be restored")]
+    {
+        let mut full = still_full().live(5);
+        full.observed.space.stored = stored;
+        assert!(full.question().gives_up.contains(words), "{:?}", full.question());
+        assert_eq!(full.answered().step(), COMPACT);
+    }
+}
+
+#[test]
+fn an_approved_compaction_waits_for_the_change_log_and_asks_again_if_that_fails() {
+    let mut logging = still_full().live(5);
+    (logging.observed.space.stored, logging.observed.space.is_logging) = (4_000, true);
+    assert!(logging.question().gives_up.contains("can still be restored"));
+    let waiting = logging.answered();
+    assert!(waiting.waits().contains("change log"), "{}", waiting.waits());
+    assert_eq!(waiting.plan().question, None);
+    let [mut stored, mut failed, mut stuck] = [(); 3].map(|()| waiting.clone());
+    stored.observed.space.stored = 5_000;
+    assert_eq!(stored.step(), COMPACT);
+    failed.observed.space.is_logging = false;
+    stuck.observed.space.usage.as_mut().unwrap().at = ago(SignedDuration::from_mins(3));
+    for behind in [failed, stuck] {
+        assert_eq!(behind.step(), None);
+        assert!(behind.question().gives_up.contains("lacks those after 4000"));
+        assert_eq!(behind.answered().step(), COMPACT);
+    }
+}
+
+#[test]
+fn an_etcd_with_room_keeps_its_alarm_during_a_freeze() {
+    let healing = healthy(3).alarm(id(SECOND), AlarmKind::NoSpace).down(THIRD);
+    let saving = healing.hibernated(true).recorded(false, None).sidecar_is_unreachable();
+    assert_eq!(saving.step(), Some(no_space(SECOND)));
+    assert_eq!(saving.frozen(&[FIRST, SECOND, THIRD]).step(), None);
+}
+
+#[test]
+fn neither_a_failed_task_nor_a_member_that_is_down_keeps_an_alarm_once_there_is_room() {
+    let with_room = healthy(3).alarm(id(THIRD), AlarmKind::NoSpace);
+    assert_eq!(with_room.clone().failed(5, now()).step(), Some(no_space(THIRD)));
+    let mut down = with_room.down(THIRD);
+    down.observed.space.databases.remove(&THIRD);
+    assert_eq!(down.step(), Some(no_space(THIRD)));
+    assert_eq!(down.database(FIRST, 99, 5).step(), None, "no defragmentation risks the quorum");
+}
+
+#[test]
+fn a_full_cluster_does_not_wait_for_a_learner_that_is_down() {
+    let stuck = |cluster: Cluster| cluster.size(4).unstarted(7).database(7, 99, 99);
+    assert_eq!(stuck(full(40)).step(), Some(Step::Defragment { number: SECOND }));
+    assert_eq!(stuck(still_full().live(5)).answered().step(), COMPACT);
+    let with_room = healthy(3).alarm(id(SECOND), AlarmKind::NoSpace);
+    assert_eq!(stuck(with_room).step(), Some(no_space(SECOND)));
+    let back = full(40).size(4).learner(7);
+    assert!(matches!(back.step(), Some(Step::PromoteLearner { .. })));
+    let mut busy = back;
+    let task = MaintenanceTask::Defragment { number: SECOND };
+    busy.observed.space.running = Some(RunningTask { task, since: now() });
+    assert_eq!(busy.step(), None, "only one voter changes at a time");
 }
 
 /// A third member that is unschedulable must not keep the others full.

@@ -68,6 +68,7 @@ fn space() -> impl Strategy<Value = DatabaseState> {
             compacted,
             running,
             failure,
+            ..DatabaseState::default()
         },
     )
 }
@@ -136,12 +137,15 @@ pub(crate) const RULES: &[Rule] = rules![
     after_a_failure_no_task_begins_for_ten_minutes,
 ];
 
-/// Rules 1 and 2: a member answers no request while it is defragmented.
+/// Rules 1 and 2: a member answers no request while it is defragmented. Only a full database goes on beside a learner
+/// that is down, which has no vote.
 fn a_member_is_defragmented_only_while_all_are_healthy(input: &Planned) -> TestCaseResult {
     let Some(Step::Defragment { number }) = input.step() else { return Ok(()) };
     let members = input.members().expect("a membership");
-    prop_assert!(members.members.iter().all(|it| !it.learner && input.is_healthy(it)));
-    prop_assert!(members.numbers().contains(&number));
+    let is_full = input.observed.space.alarms.iter().any(|it| it.kind == AlarmKind::NoSpace);
+    prop_assert!(members.members.iter().all(|it| it.learner != input.is_healthy(it)));
+    prop_assert!(is_full || members.members.iter().all(|it| !it.learner));
+    prop_assert!(members.members.iter().any(|it| !it.learner && it.number == Some(number)));
     prop_assert_eq!(&input.observed.space.running, &None);
     prop_assert!(input.observed.revisions.values().all(|revision| revision.change.is_none()));
     prop_assert_eq!(&input.observed.record.restore, &None);
@@ -185,7 +189,7 @@ fn an_alarm_is_cleared_only_when_there_is_free_space(input: &Planned) -> TestCas
         return Ok(());
     }
     prop_assert_eq!(alarm.kind, AlarmKind::NoSpace);
-    for member in members {
+    for member in members.iter().filter(|member| !member.learner) {
         let database = &input.observed.space.databases[&member.number.expect("a managed member")];
         prop_assert!(database.size < database.quota / 100 * 95);
     }

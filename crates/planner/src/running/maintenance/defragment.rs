@@ -53,7 +53,7 @@ pub(super) fn data_loss_bug<'a>(
 /// leadership first, unless it is the only voter. It comes last, so that leadership moves only once. `why` gives the
 /// reason for the status. Both closures get a member's number and database.
 ///
-/// The caller must have checked that all members are healthy. Returns `None` if no member is due, no leader is known,
+/// The caller must have checked that all voters are healthy. Returns `None` if no member is due, no leader is known,
 /// or the leader is next and none of the other voters can take over.
 pub(super) fn defragment(
     view: &ClusterView<'_>,
@@ -66,7 +66,7 @@ pub(super) fn defragment(
         let number = member.number?;
         Some((number, databases.get(&number)?))
     };
-    let candidates = view.managed().filter_map(|member| Some((member, database(member)?)));
+    let candidates = view.voters().filter_map(|member| Some((member, database(member)?)));
     let candidates = candidates.filter(|(_, (number, database))| is_due(*number, database));
     let (member, (number, database)) =
         candidates.min_by_key(|(member, (number, _))| (member.id == leader, *number))?;
