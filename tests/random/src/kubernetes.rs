@@ -46,6 +46,8 @@
 //! `healing.rs`, `spread.rs` and `client_service.rs` have the rules for broken members, for their nodes, and for `Ready`.
 //! The fixed plan `broken-members.json` has each of those faults once. Runs take turns to kill node n3.
 //!
+//! `full.rs` has the rule for a full etcd. Only the fixed plan `full-database.json` reaches it.
+//!
 //! The window is 30 seconds with a change log, and 75 seconds for the copy. Without a log, it begins at the newest
 //! backup in the status. A copy that holds backups and then hangs or refuses may lag for 15 minutes, so the first store
 //! is kept during that time.
@@ -71,6 +73,7 @@ mod edits;
 mod faults;
 mod forecast;
 mod from_git;
+mod full;
 pub mod generate;
 mod healing;
 mod known_modes;

@@ -21,8 +21,9 @@ use crate::{arm64_image, previous_release};
 const THOROUGH: &str = "THOROUGH_TESTS";
 /// Overrides the fixed seed of the properties in `.cargo/config.toml`.
 const SEED: &str = "PROPTEST_RNG_SEED";
-const FIXED_PLANS: [&str; 7] = [
+const FIXED_PLANS: [&str; 8] = [
     "broken-members",
+    "full-database",
     "volumes-and-git",
     "tls-on-and-off",
     "copy-becomes-first-store",

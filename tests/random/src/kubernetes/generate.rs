@@ -493,6 +493,7 @@ mod tests {
             include_str!("../../kubernetes/declined-rehearsal.json"),
             include_str!("../../kubernetes/rehearsal-without-git.json"),
             include_str!("../../kubernetes/broken-members.json"),
+            include_str!("../../kubernetes/full-database.json"),
         ];
         let fixed: Vec<Plan> = files.iter().map(|it| serde_json::from_str(it).unwrap()).collect();
         for plans in [fixed, (0..200).map(plan).collect()] {

@@ -88,6 +88,8 @@ pub enum Operation {
     },
     /// Deletes the client Service while a quota refuses a new one.
     LoseService,
+    /// Fills etcd with old revisions, and approves their compaction.
+    Fill,
     /// Waits for a healthy status, deletes the namespace, and applies what `export` prints.
     LoseNamespace {
         /// The other store is used if this one is not a bucket.

@@ -148,6 +148,7 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::Lose { members, with_volumes } => world.lose(members, with_volumes).await,
         Operation::Break { how } => Box::pin(world.break_member(how)).await,
         Operation::LoseService => Box::pin(world.lose_service()).await,
+        Operation::Fill => Box::pin(world.fill()).await,
         Operation::LoseNamespace { from, twist } => world.lose_namespace(from, twist).await,
         Operation::Commit => Box::pin(world.commit()).await,
         Operation::Rehearse => Box::pin(world.rehearse()).await,
