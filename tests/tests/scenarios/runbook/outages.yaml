@@ -179,7 +179,7 @@ scenarios:
           for key in 1 2 3 4; do head -c 1000000 /dev/zero | client put old/$key; done
           client del --prefix old/
           client put greeting hello
-        paste: [The database is full, compact]
+        paste: [The database is nearly full, compact]
         fill: {REVISION: $(status_of kv-0000 Revision)}
         until: client put greeting hello; test "$(status_of kv-0000 DBSizeInUse)" -lt 2000000
       - paste: [The database is nearly full, defrag]
@@ -187,8 +187,13 @@ scenarios:
 
       # The operator makes room for as long as defragmentation helps.
       - until: |
+          while head -c 500000 /dev/zero | client put overwritten; do :; done
+          field .status.message | grep 'kubectl etcd resolve'
+      - paste: [The database is full, resolve]
+        until: client put greeting hello; reason_is Degraded MembersHealthy
+      - until: |
           while head -c 500000 /dev/zero | client put "fill/$(date +%s%N)"; do :; done
-          field .status.message | grep 'raise spec.etcd.quotaBackendBytes'
+          field .status.message | grep 'delete keys, or raise spec.etcd.quotaBackendBytes'
       - paste: [The database is full, usage]
         prints: [fill]
       - paste: [A member's disk is full, volumeClaimTemplate]
