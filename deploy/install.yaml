@@ -2599,9 +2599,10 @@ spec:
                   replaceAfter:
                     default: 5m
                     description: >-
-                      How long a member may be unhealthy beside a healthy quorum before it is
-                      replaced, such as 90s, 5m or 1h30m. An etcd that runs gets at least 15 minutes. A member
-                      whose pod and data are gone is replaced at once.
+                      How long a member may be down beside a healthy quorum before it is replaced,
+                      such as 90s, 5m or 1h30m. Outages add up until it has been healthy for ten minutes.
+                      An etcd that runs gets at least 15 minutes. A member whose data is gone is
+                      replaced at once.
                     maxLength: 24
                     type: string
                     x-kubernetes-validations:
@@ -4121,6 +4122,51 @@ spec:
                     - storage
                     - tls
                     type: object
+                  downtimes:
+                    description: >-
+                      How long members have been down. Ten healthy minutes of a member remove its
+                      entry.
+                    items:
+                      description: >-
+                        How long a member has been down while an operator was watching, a quorum
+                        served, and the Cluster was not paused.
+                      properties:
+                        drained:
+                          description: True if its node was drained in the present outage.
+                          type: boolean
+                        healthySince:
+                          description: Since when it has been healthy again.
+                          format: date-time
+                          type: string
+                        member:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        movingSeconds:
+                          description: >-
+                            The part since its node was deleted or declared out of service in the present
+                            outage.
+                          format: int64
+                          type: integer
+                        runningSeconds:
+                          description: The part since its etcd first ran in the present outage.
+                          format: int64
+                          type: integer
+                        seconds:
+                          default: 0
+                          description: The time that counts toward spec.recovery.replaceAfter.
+                          format: int64
+                          type: integer
+                        stage:
+                          default: Voter
+                          description: How far it has come. The time starts again with each stage.
+                          enum:
+                          - Waiting
+                          - Learner
+                          - Voter
+                          type: string
+                      type: object
+                    type: array
                   drilledStores:
                     description: "The addresses of the stores that status.drills refers to: the first store, then the copy."
                     items:
@@ -4323,6 +4369,24 @@ spec:
                       The release of the operator that manages the cluster. kubectl etcd warns if its
                       own differs.
                     type: string
+                  replacements:
+                    description: The last three members that were replaced because they had failed.
+                    items:
+                      description: A member that was replaced because it had failed.
+                      properties:
+                        member:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        node:
+                          description: The last node of its pod.
+                          type: string
+                        time:
+                          description: When it was removed.
+                          format: date-time
+                          type: string
+                      type: object
+                    type: array
                   restoredInPlace:
                     description: Set if the last restore was a restore in place.
                     properties:

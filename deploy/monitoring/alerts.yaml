@@ -56,6 +56,14 @@ spec:
             summary: "A majority of the members of {{ $labels.namespace }}/{{ $labels.name }} shares a node or a zone."
             description: "Losing it would lose the quorum. The condition MembersTogether names the members, and says why none has moved."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdmemberstogether{{ end }}"
+        - alert: EtcdMembersKeepFailing
+          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="FrequentReplacements",status="True"}) == 1
+          labels:
+            severity: warning
+          annotations:
+            summary: "Three members of {{ $labels.namespace }}/{{ $labels.name }} have failed and were replaced within a day."
+            description: "Each failure leaves the cluster without a spare member for a while. The condition FrequentReplacements names the members and their nodes."
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdmemberskeepfailing{{ end }}"
         - alert: EtcdDatabaseNearlyFull
           # etcd compares the whole file with the quota, including its free pages. One full member stops all writes.
           expr: >-

@@ -57,8 +57,7 @@
 //!
 //! - **A rule for the members of a cluster with a quorum** is a file in `running/`. It takes a `ClusterView`, and gets a
 //!   place in the ordered list in `running/serving.rs`. Rules that must work without a quorum take `Inputs`.
-//! - **An unhealthy member** needs no rule: `members/deadline.rs` replaces it, and lists the exceptions. A reason to
-//!   replace it sooner goes into `members/health.rs`.
+//! - **An unhealthy member** needs no rule: `members/deadline.rs` replaces it, and lists the exceptions.
 //! - **An input** is a field of [`Circumstances`] unless it belongs to the spec or to what is observed.
 //!   `values/inputs.rs` carries it to the rules.
 
@@ -71,6 +70,7 @@ mod stopping;
 mod values;
 
 pub use decision::plan;
+pub use members::clock::{Clock, Downtime, Stage};
 pub use members::cluster_view::template_for_new_pods;
 pub use members::deadline::{Exception, MOST_FAILED_JOINS, Prospect, REPLAY_TIME};
 pub use members::descriptions::list;
@@ -92,7 +92,7 @@ pub use values::databases::{
     RunningTask, Usage,
 };
 pub use values::desired::{APPROVAL, Desired, OldMembers, QuorumLossPolicy};
-pub use values::healing::{Healing, Outage};
+pub use values::healing::{Healing, InTheWay, Outage};
 pub use values::modes::{Mode, Modes, Storage};
 pub use values::node::{NodeState, UNUSUAL_WAIT};
 pub use values::observed::{

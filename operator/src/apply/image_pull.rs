@@ -133,6 +133,8 @@ mod tests {
             preflight: planner::Preflight::default(),
             healing: planner::Healing::default(),
             replication: BTreeMap::new(),
+            downtimes: Vec::new(),
+            drained: [].into(),
             move_limits: crate::resources::placement::NodeLimits::default(),
             certificates: Arc::default(),
         }

@@ -71,6 +71,7 @@ impl Decision {
     pub fn after_refusal(mut self, refusal: planner::PodRefusal) -> Self {
         self.current.observed.pod_refusal = Some(refusal);
         (self.plan, self.prospects) = plan(&self.cluster, &self.current, now());
+        self.questions.of_plan = question_of(&self.plan, &self.cluster, None);
         self
     }
 }
@@ -170,7 +171,7 @@ fn question_of(
     of_start: Option<Question>,
 ) -> Option<Question> {
     if let Some(asked) = &plan.question {
-        return Some(questions::of_planner(asked.clone(), plan.phase));
+        return Some(questions::of_planner(asked.clone(), plan.phase, &cluster.uid));
     }
     let waits = matches!(plan.phase, Phase::Creating | Phase::Failed) && plan.step.is_none();
     let mut asked = of_start.filter(|_| waits && cluster.blocked().is_none())?;

@@ -1,18 +1,23 @@
 //! Reads what the planner needs in order to replace unhealthy members and to spread healthy ones.
 
+use api::names::annotations::DELETE_VOLUME;
+use kube::ResourceExt;
 use kube::runtime::reflector::Store;
+use planner::Healing;
 
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::error::Error;
 use crate::observe::crowds::Layout;
 use crate::observe::history::History;
+use crate::observe::in_the_way;
 use crate::observe::shared_nodes::Moves;
 use crate::observe::state::ClusterState;
+use crate::record::replacements;
 use crate::resources::placement::spreads_over_zones;
 use crate::spec::ValidatedCluster;
 
-/// Adds the outages and the move to `current`, and a majority that stays together to the problems of `cluster`.
+/// Adds the outages and the move to `current`, and members that stay together or keep failing to the problems of `cluster`.
 pub async fn observe(
     current: &mut ClusterState,
     cluster: &mut ValidatedCluster,
@@ -28,11 +33,24 @@ pub async fn observe(
     let spread = moves.choose(|demand| ctx.moves.ask(&cluster.uid, demand, now()));
 
     let replicated = history.replication.observe(current, now()).await;
-    current.healing = history.outages.read(current, &replicated.silent, now());
-    current.healing.moves_by_replacement = spread.is_replacement;
+    let reading = history.outages.read(current, &nodes, &replicated, now());
+    current.healing = Healing {
+        in_the_way: in_the_way::find(current, &nodes),
+        volume_given_up: volume_given_up(current),
+        moves_by_replacement: spread.is_replacement,
+        ..reading.healing
+    };
+    (current.downtimes, current.drained) = (reading.downtimes, reading.drained);
     current.replication = replicated.snapshot_bytes;
     current.observed.sharing = spread.sharing;
     current.move_limits = spread.limits;
     cluster.problems.extend(spread.problem);
+    cluster.problems.extend(replacements::problem(&current.cluster, now()));
     Ok(())
+}
+
+/// Member numbers are used once, so an answer that stays applies to no other member.
+fn volume_given_up(current: &ClusterState) -> Option<u32> {
+    let (uid, member) = current.cluster.annotations().get(DELETE_VOLUME)?.split_once('/')?;
+    current.name.number(member).filter(|_| current.cluster.metadata.uid.as_deref() == Some(uid))
 }

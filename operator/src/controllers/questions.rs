@@ -2,6 +2,7 @@
 //!
 //! Each is built where its decision is made. `LaterData` and `Rebuildable` add theirs with their conditions.
 
+use api::names::annotations::{COMPACT, DELETE_VOLUME};
 use api::names::condition::reason;
 use api::resources::status::{ClusterStatus, Question};
 use planner::{APPROVAL, Phase, Subject};
@@ -32,13 +33,20 @@ impl Questions {
 }
 
 /// The planner's question, for a plan in this phase.
-pub fn of_planner(asked: planner::Question, phase: Phase) -> Question {
+pub fn of_planner(asked: planner::Question, phase: Phase, uid: &str) -> Question {
     let (reason, annotation) = match asked.subject {
         Subject::Recovery if phase == Phase::NoQuorum => (reason::NO_QUORUM, APPROVAL),
         Subject::Recovery => (reason::QUORUM_LOST, APPROVAL),
-        Subject::Compaction => (reason::NO_SPACE, api::names::annotations::COMPACT),
+        Subject::Compaction => (reason::NO_SPACE, COMPACT),
+        Subject::Volume => (reason::MEMBER_KEPT, DELETE_VOLUME),
     };
-    let choice = question::choice(annotation, asked.approval, asked.effect, asked.gives_up);
+    // A Cluster that is rebuilt from Git uses the members' names again.
+    let value = if asked.subject == Subject::Volume {
+        format!("{uid}/{}", asked.approval)
+    } else {
+        asked.approval
+    };
+    let choice = question::choice(annotation, value, asked.effect, asked.gives_up);
     question::question(reason, asked.problem, vec![choice])
 }
 

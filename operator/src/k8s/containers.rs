@@ -11,7 +11,7 @@ pub const GUARD_CONTAINER: &str = "guard";
 /// The init container that restores the data directory from a backup, in the first member of a restored cluster.
 pub const RESTORE_CONTAINER: &str = "restore";
 
-/// The container that checks an image before an upgrade.
+/// The container that checks an image before an upgrade, or before a member that is down is replaced.
 pub const PULL_CONTAINER: &str = "trial";
 
 /// The status of the container with this name.

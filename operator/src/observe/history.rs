@@ -8,11 +8,9 @@ use jiff::Timestamp;
 use crate::observe::bucket_sites::BucketSites;
 use crate::observe::client_access::ClientAccess;
 use crate::observe::copy_source::CopyAccess;
-use crate::observe::crash_loops::CrashLoops;
 use crate::observe::foreign_services::ForeignServices;
 use crate::observe::known_user::KnownUser;
 use crate::observe::last_authentication::LastAuthentication;
-use crate::observe::lost_volume_nodes::LostVolumeNodes;
 use crate::observe::maintenance_tasks::MaintenanceTasks;
 use crate::observe::missing_pods::MissingPods;
 use crate::observe::no_room::NoRoom;
@@ -34,9 +32,7 @@ use crate::sidecar::pins::BackupPin;
 /// What is remembered of one cluster.
 #[derive(Default)]
 pub struct History {
-    /// Since when pods crash-loop.
-    pub crash_loops: CrashLoops,
-    /// When the etcd of unhealthy members first started.
+    /// How long members have been down. The status records that, so a restart loses only the last moments.
     pub outages: Outages,
     /// What the leader has said about unhealthy members.
     pub replication: Replication,
@@ -44,8 +40,6 @@ pub struct History {
     pub missing_pods: MissingPods,
     /// The reads of etcd that were cut short.
     pub short_reads: ShortReads,
-    /// Since when nodes of local volumes are gone.
-    pub lost_volume_nodes: LostVolumeNodes,
     /// The nodes on which the members' volumes can be used.
     pub volume_nodes: VolumeNodes,
     /// Pods that Kubernetes refused.

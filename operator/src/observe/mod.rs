@@ -13,7 +13,6 @@ pub mod client_service;
 pub mod containers;
 pub mod copy_source;
 pub mod corruption;
-pub mod crash_loops;
 pub mod crowds;
 pub mod databases;
 pub mod divergence;
@@ -27,6 +26,7 @@ pub mod failed_restore;
 pub mod foreign_services;
 pub mod history;
 pub mod in_place;
+pub mod in_the_way;
 pub mod known_user;
 pub mod kubelet_message;
 pub mod last_address;
@@ -34,7 +34,6 @@ pub mod last_authentication;
 pub mod later_data;
 pub mod learner_limit;
 pub mod lost_status;
-pub mod lost_volume_nodes;
 pub mod maintenance_tasks;
 pub mod member_answer;
 pub mod member_timeout;
@@ -149,7 +148,6 @@ pub async fn read(
     let restore_request = Box::pin(in_place::request(client, caches, &cluster, from)).await?;
 
     let now = clock::now();
-    let volumes = history.lost_volume_nodes.date(&pods, volumes, now);
     let databases = databases::read(&pods, &etcd, record::cluster_id(&cluster));
     let reader = etcd.list.as_ref().map(|(_, reader)| reader);
     let databases = history.maintenance.with_usage(databases, reader, now);
@@ -157,7 +155,6 @@ pub async fn read(
         history.maintenance.add_to(databases, spec::auto_compaction(&cluster.spec), now);
     let approved = cluster.annotations().get(api::names::annotations::COMPACT).cloned();
     let member_pods = member_pods(caches, &name, &pods, &claims, &nodes, &etcd);
-    let member_pods = history.crash_loops.date(&pods, member_pods, now);
     let revisions =
         revisions::rollout(&pods, &image_pulls, &nodes, &etcd, &certificates.outdated_pods);
     // A lost status is replaced by what the running pods show.
@@ -206,6 +203,8 @@ pub async fn read(
         preflight: planner::Preflight::default(),
         healing: planner::Healing::default(),
         replication: BTreeMap::new(),
+        downtimes: Vec::new(),
+        drained: [].into(),
         move_limits: crate::resources::placement::NodeLimits::default(),
         certificates,
     }))

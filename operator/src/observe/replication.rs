@@ -28,6 +28,8 @@ type Peers = BTreeMap<MemberId, Traffic>;
 pub struct Replicated {
     /// The members to which the leader evidently does not replicate.
     pub silent: BTreeSet<u32>,
+    /// The members to which it evidently does.
+    pub heard: BTreeSet<u32>,
     /// A counter that grows while a member receives a Raft snapshot, or catches up with the log. etcd does not report
     /// how far a snapshot has come, so only the growth means something.
     pub snapshot_bytes: BTreeMap<u32, u64>,
@@ -46,6 +48,8 @@ struct Unhealthy {
     since: Timestamp,
     /// The first sample after which the leader has not replicated to it.
     quiet_since: Option<Timestamp>,
+    /// Whether the leader has replicated to it at any time since it became unhealthy.
+    was_heard: bool,
     caught_up: u64,
 }
 
@@ -76,7 +80,8 @@ impl Replication {
         let followers = members.members.iter().filter(|it| Some(it.id) != members.leader);
         for member in followers.filter(|member| !member.healthy) {
             let Some(number) = member.number else { continue };
-            let new = Unhealthy { number, since: now, quiet_since: None, caught_up: 0 };
+            let new =
+                Unhealthy { number, since: now, quiet_since: None, was_heard: false, caught_up: 0 };
             let id = MemberId(member.id);
             self.unhealthy.insert(id, before.remove(&id).unwrap_or(new));
         }
@@ -110,6 +115,7 @@ impl Replication {
             // Heartbeats also go to a frozen member, and one that receives nothing may still ask for votes.
             if after.sent != before.sent && after.received != before.received {
                 member.quiet_since = Some(now);
+                member.was_heard = true;
                 member.caught_up =
                     member.caught_up.saturating_add(catch_up(before, after, to_healthy));
             }
@@ -126,6 +132,8 @@ impl Replication {
             let quiet = evidence.zip(member.quiet_since);
             if quiet.is_some_and(|(last, since)| last.time.duration_since(since) >= SILENT_AFTER) {
                 result.silent.insert(member.number);
+            } else if member.was_heard && evidence.is_some() {
+                result.heard.insert(member.number);
             }
             if member.caught_up > 0 {
                 result.snapshot_bytes.insert(member.number, member.caught_up);

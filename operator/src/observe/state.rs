@@ -3,12 +3,12 @@
 #[cfg(test)]
 pub(crate) mod fixture;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api::names::annotations::INSTEAD_OF;
 use api::names::labels::{self, COMPONENT_MEMBER as MEMBER};
-use api::resources::{Cluster, EtcdRestore};
+use api::resources::{Cluster, EtcdRestore, status::Downtime};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::names::ClusterName;
@@ -50,6 +50,10 @@ pub struct ClusterState {
     pub preflight: planner::Preflight,
     /// How long members have been down.
     pub healing: Healing,
+    /// The same for the status.
+    pub downtimes: Vec<Downtime>,
+    /// The members that are down or stopping because of a drain.
+    pub drained: BTreeSet<u32>,
     /// How many bytes the leader has sent to members that catch up, by member number.
     pub replication: BTreeMap<u32, u64>,
     /// Where the successor of a member that moves must not run.
@@ -71,6 +75,19 @@ impl ClusterState {
         let listed = |it: &Members| it.members.iter().filter(|member| !member.learner).count();
         let unmanaged = || self.observed.record.unmanaged.values().filter(|voter| **voter).count();
         self.members().map_or_else(|| recorded() + unmanaged(), listed)
+    }
+
+    /// The node of this member's pod, or else the last one that it ran on.
+    pub fn last_node(&self, number: u32) -> Option<&str> {
+        let recorded = || {
+            let (rows, name) =
+                (&self.cluster.status.as_ref()?.member_statuses, self.name.member(number));
+            rows.iter().find(|row| row.name == name)?.node.as_deref()
+        };
+        self.pods
+            .get(&number)
+            .and_then(|pod| pod.spec.as_ref()?.node_name.as_deref())
+            .or_else(recorded)
     }
 
     /// Whether a member refuses the operator's user, or asks for one.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use api::names::{annotations, labels, objects};
 use api::resources::quantity::bytes;
 use futures::future::try_join_all;
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
@@ -183,16 +183,13 @@ fn hosts_among(mut nodes: Vec<Arc<Node>>, volume: &PersistentVolume) -> Option<V
     Some(nodes)
 }
 
-/// Since when none of these nodes has been ready. A node that does not exist records no time, so
-/// [`crate::observe::lost_volume_nodes`] adds it.
-fn away(hosts: &[Arc<Node>], nodes: &Nodes) -> Option<Timestamp> {
-    let since = |node: &Arc<Node>| match nodes.state(&node.name_any()) {
-        NodeState::Away(since) => Some(since),
-        NodeState::Gone => Some(Timestamp::MAX),
-        NodeState::Ready | NodeState::Unknown => None,
-    };
-    let times: Vec<Timestamp> = hosts.iter().map(since).collect::<Option<_>>()?;
-    Some(times.into_iter().max().unwrap_or(Timestamp::MAX))
+/// The state of these nodes, if none of them is ready. `Gone` only if all of them are.
+fn away(hosts: &[Arc<Node>], nodes: &Nodes) -> Option<NodeState> {
+    let states: Vec<NodeState> = hosts.iter().map(|node| nodes.state(&node.name_any())).collect();
+    if states.iter().any(NodeState::works) {
+        return None;
+    }
+    Some(states.into_iter().find(|state| *state != NodeState::Gone).unwrap_or(NodeState::Gone))
 }
 
 /// Whether each of these nodes accepts no pods now, or has only just come back.
@@ -223,6 +220,7 @@ pub(crate) fn requested(claim: &PersistentVolumeClaim) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use crate::clock;
+    use jiff::Timestamp;
     use serde_json::json;
 
     use super::*;
@@ -292,10 +290,10 @@ mod tests {
         ]
         .map(node);
         for (key, value, expected) in [
-            ("zone", "a", Some(at(2))),
+            ("zone", "a", Some(NodeState::Away(at(1)))),
             ("zone", "b", None),
-            ("zone", "deleted", Some(Timestamp::MAX)),
-            ("host", "b1", Some(at(3))),
+            ("zone", "deleted", Some(NodeState::Gone)),
+            ("host", "b1", Some(NodeState::Away(at(3)))),
             ("host", "b2", None),
         ] {
             let terms =

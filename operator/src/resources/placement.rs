@@ -39,8 +39,8 @@ pub struct NodeLimits {
     pub excluded_zones: Vec<String>,
     /// It prefers other nodes than these.
     pub avoided_nodes: Vec<String>,
-    /// With `antiAffinity`, it waits until the pod of the member that it replaces has left its node.
-    pub waits_for_leaving: bool,
+    /// The member that it replaces is down. With `antiAffinity`, it then waits until that member's pod has left its node.
+    pub is_leaving_down: bool,
 }
 
 /// What distinguishes the placement of one member from that of the others.
@@ -70,7 +70,7 @@ impl Placement {
         // This rule counts the member's own successor, because `antiAffinity` promises that no two share a node.
         let mut members = label_selector(cluster);
         // When a pod is deleted, the scheduler of Kubernetes 1.32 retries only pods whose own rules count it.
-        if !(cluster.pod.anti_affinity && self.limits.waits_for_leaving) {
+        if !(cluster.pod.anti_affinity && self.limits.is_leaving_down) {
             self.ignore_leaving(cluster, &mut members);
         }
         let apart = PodAffinityTerm {
@@ -375,7 +375,7 @@ mod tests {
         let [excluded_nodes, excluded_zones, avoided_nodes] =
             ["n1", "a", "n2"].map(|name| vec![name.to_owned()]);
         let limits =
-            NodeLimits { excluded_nodes, excluded_zones, avoided_nodes, waits_for_leaving: false };
+            NodeLimits { excluded_nodes, excluded_zones, avoided_nodes, is_leaving_down: false };
         let affinity = Placement { limits, ..successor() }.affinity(&of(&json!({})));
         let nodes = serde_json::to_value(affinity.node_affinity).unwrap();
         let not_in = |key, value| json!({"key": key, "operator": "NotIn", "values": [value]});

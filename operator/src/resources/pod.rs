@@ -8,12 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::names::{annotations, labels, objects};
 use k8s_openapi::api::core::v1::{
-    DownwardAPIVolumeFile, DownwardAPIVolumeSource, EmptyDirVolumeSource, ObjectFieldSelector,
-    PersistentVolumeClaimVolumeSource, Pod, PodSpec, Volume,
+    Container, DownwardAPIVolumeFile, DownwardAPIVolumeSource, EmptyDirVolumeSource,
+    ObjectFieldSelector, PersistentVolumeClaimVolumeSource, Pod, PodSpec, Volume,
 };
 use planner::TlsMode;
 use serde::{Deserialize, Serialize};
 
+use crate::k8s::containers::PULL_CONTAINER;
 use crate::resources::etcd_container::{ANNOTATIONS_FILE, PODINFO_VOLUME};
 use crate::resources::member_start::MemberStart;
 use crate::resources::mounts::DATA_VOLUME;
@@ -49,7 +50,10 @@ pub fn member_pod(
     meta.labels = Some(merged(&cluster.pod.labels, own_labels));
     meta.annotations =
         Some(merged(&cluster.pod.annotations, annotations_of(cluster, number, start, init_image)));
-    let mut init = vec![etcd_container::guard(cluster, number, start, init_image)];
+    let etcd = etcd_container::etcd(cluster, number, start);
+    // The old member loses its data once the guard runs, so by then it must be known that etcd can start.
+    let mut init = Vec::from_iter(placement.limits.is_leaving_down.then(|| trial(&etcd)));
+    init.push(etcd_container::guard(cluster, number, start, init_image));
     let mut volumes = vec![data_volume(cluster, &member), podinfo_volume()];
     volumes.extend(certificates::volumes(cluster));
     volumes.extend(token_key::volume(cluster));
@@ -64,13 +68,27 @@ pub fn member_pod(
             hostname: Some(member.clone()),
             subdomain: Some(objects::headless_service(&cluster.name.name)),
             init_containers: Some(init),
-            containers: vec![etcd_container::etcd(cluster, number, start)],
+            containers: vec![etcd],
             volumes: Some(volumes),
             restart_policy: Some("Always".into()),
             termination_grace_period_seconds: Some(pre_stop::grace()),
             ..pod_settings::pod_spec(cluster, &placement)
         }),
         status: None,
+    }
+}
+
+/// Runs only if the node can pull etcd's image, and the Secrets of its variables exist.
+fn trial(etcd: &Container) -> Container {
+    Container {
+        name: PULL_CONTAINER.into(),
+        args: Some(vec!["--version".into()]),
+        ports: None,
+        startup_probe: None,
+        liveness_probe: None,
+        readiness_probe: None,
+        lifecycle: None,
+        ..etcd.clone()
     }
 }
 

@@ -51,6 +51,24 @@ fn joiner_pod() {
     insta::assert_yaml_snapshot!(member_pod(&cluster(), 7, &start, "guard:1"));
 }
 
+#[test]
+fn the_successor_of_a_member_that_is_down_tries_etcd_before_its_guard_runs() {
+    let off =
+        crate::resources::placement::NodeLimits { is_leaving_down: true, ..Default::default() };
+    let start = MemberStart::Joiner {
+        initial: vec![0, 7],
+        ask: Vec::new(),
+        old: Vec::new(),
+        leaving: Some(3),
+        off,
+    };
+    let spec = member_pod(&cluster(), 7, &start, "guard:1").spec.unwrap();
+    let (init, etcd) = (spec.init_containers.unwrap(), &spec.containers[0]);
+    assert_eq!([&init[0].name, &init[1].name], ["trial", "guard"]);
+    assert_eq!((&init[0].image, &init[0].env), (&etcd.image, &etcd.env));
+    assert_eq!(init[0].args, Some(vec!["--version".into()]));
+}
+
 /// etcd starts only if `--initial-cluster` has exactly the peer URLs of the member list.
 #[test]
 fn a_joiner_knows_the_old_members_of_an_adopted_etcd() {

@@ -179,6 +179,8 @@ pub(crate) mod tests {
             preflight: planner::Preflight::default(),
             healing: planner::Healing::default(),
             replication: BTreeMap::new(),
+            downtimes: Vec::new(),
+            drained: [].into(),
             move_limits: crate::resources::placement::NodeLimits::default(),
             claims: BTreeMap::new(),
             certificates: Arc::default(),

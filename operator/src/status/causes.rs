@@ -279,6 +279,7 @@ impl Situation<'_> {
                 "{planned}; its data may be the last copy, so it is not replaced: follow \
                  docs/rare.md#members-have-different-data"
             )),
+            Exception::OwnVolume => Some(planned.clone()),
             Exception::Unmanaged if self.is_adopting() => None,
             Exception::Unmanaged => {
                 let mut members = current.members().into_iter().flat_map(|it| &it.members);

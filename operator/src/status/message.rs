@@ -3,7 +3,7 @@
 //! What loses is still reported: the plan's message in `Progressing`, an alarm and a frozen source in `Available`, and
 //! every other problem in its own condition.
 
-use api::names::condition::{DEGRADED, MEMBERS_TOGETHER, reason};
+use api::names::condition::{DEGRADED, FREQUENT_REPLACEMENTS, MEMBERS_TOGETHER, reason};
 use planner::{Phase, Plan, Requeue};
 
 use crate::observe::state::ClusterState;
@@ -54,8 +54,10 @@ fn problem<'a>(
         reason::VOLUME_GROWING | reason::VOLUMES_CHANGING => false,
         _ => it.condition != MEMBERS_TOGETHER || !has_remark,
     };
-    let ends_by_itself =
-        |it: &&SpecProblem| it.condition == MEMBERS_TOGETHER || it.reason == reason::WAITING;
+    let ends_by_itself = |it: &&SpecProblem| {
+        [MEMBERS_TOGETHER, FREQUENT_REPLACEMENTS].contains(&it.condition)
+            || it.reason == reason::WAITING
+    };
     cluster.problems.iter().filter(is_reported).min_by_key(ends_by_itself)
 }
 

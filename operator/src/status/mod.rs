@@ -58,6 +58,7 @@ pub fn status(
     records.future_target = spec::restore::future_target(&current.cluster, now);
     records.credentials = credentials::observed(records.credentials.take(), current, now);
     records.reads_nodes = Some(cluster.sees_nodes);
+    records.downtimes.clone_from(&current.downtimes);
     records.failed_joins = failed_joins::remaining(&current.cluster, plan.phase);
     after.phase = Some(phase(plan.phase));
     after.message = Some(message::message(cluster, current, plan));

@@ -261,6 +261,8 @@ mod tests {
             preflight: planner::Preflight::default(),
             healing: planner::Healing::default(),
             replication: std::collections::BTreeMap::new(),
+            downtimes: Vec::new(),
+            drained: [].into(),
             move_limits: crate::resources::placement::NodeLimits::default(),
             claims: std::collections::BTreeMap::new(),
             certificates: Arc::default(),

@@ -103,6 +103,10 @@ pub const IMAGE_CHANGE: &str = "etcd.coreos.com/image-change";
 /// The etcd version of the image without `v`. The name is from the operator of 2017.
 pub const ETCD_VERSION: &str = "etcd.version";
 
+/// On a `Cluster`, set by users: `UID/MEMBER`, where `UID` is its own. The volume of that member, which is down, may be
+/// deleted to make room for its successor.
+pub const DELETE_VOLUME: &str = "etcd.coreos.com/delete-volume";
+
 /// On the pod of a new member that replaces another one: the name of the old member.
 pub const INSTEAD_OF: &str = "etcd.coreos.com/instead-of";
 

@@ -72,6 +72,9 @@ pub const LATER_DATA: &str = "LaterData";
 /// could take one of them. Absent otherwise.
 pub const MEMBERS_TOGETHER: &str = "MembersTogether";
 
+/// True while three members have failed and were replaced within a day. Absent otherwise.
+pub const FREQUENT_REPLACEMENTS: &str = "FrequentReplacements";
+
 /// True after an automatic recovery that is known to have lost writes, until the user acknowledges that. Absent otherwise.
 pub const WRITES_LOST: &str = "WritesLost";
 
@@ -145,6 +148,8 @@ pub mod reason {
     pub const MEMBER_MISSING: &str = "MemberMissing";
     /// The operator neither replaces nor removes a member, and a person has to act.
     pub const MEMBER_KEPT: &str = "MemberKept";
+    /// Three members have failed and were replaced within a day.
+    pub const MEMBERS_KEEP_FAILING: &str = "MembersKeepFailing";
     /// The cluster has no Service for clients.
     pub const SERVICE_MISSING: &str = "ServiceMissing";
     /// Kubernetes refuses to create a pod or its volume: a quota, a limit range or a policy. `ReplicaSets` have the

@@ -18,7 +18,9 @@ pub use backup_service::{
     BackupServiceStatus, ChangeLogStatus, FinalBackupStatus, LogHoleStatus, RecentBackupStatus,
 };
 pub use hibernation::HibernationStatus;
-pub use members::{FailedPods, Health, MemberStatus, MembersStatus, Role};
+pub use members::{
+    Downtime, FailedPods, Health, MemberStage, MemberStatus, MembersStatus, Replacement, Role,
+};
 pub use modes::{Defaults, MemberModes, TlsMode};
 pub use phase::Phase;
 pub use protection::{CopyStatus, DrillStatus, KeyStatus};

@@ -11,10 +11,11 @@ use serde_json::json;
 use crate::kubernetes::Kubernetes;
 
 /// Whoever can write a status must not get other annotations set with the user's rights.
-const ANSWERS: [&str; 15] = [
+const ANSWERS: [&str; 16] = [
     annotations::ACCEPT_REVISION,
     annotations::ACKNOWLEDGE_LOSS,
     annotations::COMPACT,
+    annotations::DELETE_VOLUME,
     "etcd.coreos.com/recover",
     annotations::RECOVER_FROM,
     annotations::RESTORE_FROM,

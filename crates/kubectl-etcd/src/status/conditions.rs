@@ -2,9 +2,9 @@
 
 use api::names::condition::status::{FALSE, TRUE};
 use api::names::condition::{
-    AUTH_READY, AVAILABLE, BACKUP_HEALTHY, DEGRADED, IGNORED_FIELD, LATER_DATA, MEMBERS_TOGETHER,
-    PROGRESSING, READY, RESTORE_PROVEN, STALLED, STORAGE_READY, TLS_READY, UNRECOVERABLE,
-    UNSUPPORTED_FIELD, UNSUPPORTED_VERSION, WRITES_LOST, reason,
+    AUTH_READY, AVAILABLE, BACKUP_HEALTHY, DEGRADED, FREQUENT_REPLACEMENTS, IGNORED_FIELD,
+    LATER_DATA, MEMBERS_TOGETHER, PROGRESSING, READY, RESTORE_PROVEN, STALLED, STORAGE_READY,
+    TLS_READY, UNRECOVERABLE, UNSUPPORTED_FIELD, UNSUPPORTED_VERSION, WRITES_LOST, reason,
 };
 use api::resources::status::{Health, Phase};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -13,7 +13,7 @@ use super::findings::{Kind, Rank};
 use super::state::State;
 
 /// Conditions that report a problem when they are True.
-const BAD_IF_TRUE: [&str; 9] = [
+const BAD_IF_TRUE: [&str; 10] = [
     WRITES_LOST,
     UNRECOVERABLE,
     DEGRADED,
@@ -23,6 +23,7 @@ const BAD_IF_TRUE: [&str; 9] = [
     IGNORED_FIELD,
     LATER_DATA,
     MEMBERS_TOGETHER,
+    FREQUENT_REPLACEMENTS,
 ];
 /// While these are Unknown, nobody can say that the data is safe.
 const BAD_IF_UNKNOWN: [&str; 2] = [BACKUP_HEALTHY, LATER_DATA];
@@ -187,7 +188,7 @@ fn precedence(it: &Condition) -> (bool, Option<usize>) {
 fn rank(state: &State<'_>, it: &Condition) -> Rank {
     match &*it.type_ {
         BACKUP_HEALTHY | RESTORE_PROVEN | WRITES_LOST | LATER_DATA => Rank::Data,
-        IGNORED_FIELD | MEMBERS_TOGETHER => Rank::Other,
+        IGNORED_FIELD | MEMBERS_TOGETHER | FREQUENT_REPLACEMENTS => Rank::Other,
         _ if it.reason == reason::CERTIFICATE_ENDING => Rank::Other,
         _ if state.is_down() || it.reason == reason::SERVICE_MISSING => Rank::Outage,
         _ => Rank::Members,

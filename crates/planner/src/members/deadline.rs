@@ -1,14 +1,17 @@
-//! The one deadline for unhealthy members, and all exceptions to it.
+//! Decides whether and when a member that is not healthy is replaced. No other place does.
 //!
-//! A member that has been unhealthy for `replaceAfter` beside a healthy quorum is replaced, whatever the reason, unless
-//! an [`Exception`] applies. So a new kind of failure needs no rule. `health.rs` lists only the causes for which a
-//! member may go sooner, or before its successor has a place.
+//! 1. A member that is [`MemberHealth::Lost`] is removed at once.
+//! 2. Any other is kept while an [`Exception`] applies, and until `clock.rs` has counted `replaceAfter` for it. So a new
+//!    kind of failure needs no rule.
+//! 3. A voter's data may be sound, so it then stays until nothing but the membership keeps its successor from running.
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::members::cluster_view::{ClusterView, has_volume};
+use crate::members::cluster_view::{ClusterView, differs_from_new_pods, has_volume};
 use crate::members::health::MemberHealth;
+use crate::members::removal::UNSCHEDULABLE_AFTER;
 use crate::members::revisions::revision;
+use crate::values::healing::InTheWay;
 use crate::values::node::NodeState;
 use crate::values::observed::{Member, MemberPod, PodRole, PodState};
 
@@ -17,6 +20,10 @@ pub const REPLAY_TIME: SignedDuration = SignedDuration::from_mins(15);
 
 /// The shortest time that a new member gets, because its image may have to be pulled and its volume attached.
 const START_TIME: SignedDuration = SignedDuration::from_mins(2);
+
+/// The shortest time that a volume gets to leave a node that is gone. Kubernetes waits six minutes before it detaches
+/// the disk (`ReconcilerMaxWaitForUnmountDuration`), and the member then needs [`START_TIME`].
+const MOVE_TIME: SignedDuration = SignedDuration::from_mins(8);
 
 /// After this many new members in a row have failed to join, the next one stays as it is. Their cause is evidently not
 /// one that another member would escape.
@@ -28,7 +35,7 @@ pub enum Exception {
     /// The operator is changing its image or its pod, or defragments it. A rollout takes a failed change back itself.
     OwnChange,
     /// It takes part in the cluster, and only the operator cannot see it serve: its etcd wants a login, the leader
-    /// still replicates to it, or it answers but its pod is not ready.
+    /// still replicates to it, or it answers but its pod or its node is not ready.
     OwnAccess,
     /// The user has changed the labels of its pod.
     UserEdit,
@@ -36,6 +43,8 @@ pub enum Exception {
     DisputedData,
     /// Kubernetes refuses a successor or finds no node for it, or successors keep failing.
     NoPlace,
+    /// Its successor needs its volume or its share of a quota, and the user has not allowed the volume to be deleted.
+    OwnVolume,
     /// The operator did not add it, or did not add another member, which a new pod's `--initial-cluster` cannot name.
     Unmanaged,
 }
@@ -57,29 +66,41 @@ impl<'a> ClusterView<'a> {
     /// What becomes of this member. `None` if it is healthy.
     pub(crate) fn prospect(&self, member: &Member) -> Option<Prospect> {
         Some(match self.prospect_with_room(member)? {
-            Prospect::Succeeded => self.obstacle().map_or(Prospect::Succeeded, Prospect::Kept),
+            Prospect::Succeeded => self.gate(member),
             prospect => prospect,
         })
     }
 
-    /// The voter whose deadline has passed, and for which a successor's pod is wanted now.
+    /// The voter for which a successor's pod is wanted now.
+    ///
+    /// A pod that exists stays for as long as its voter is down. Otherwise each restart in a crash loop, and each outage
+    /// of another member, would cost the time that the pod has had to start.
     pub(crate) fn overdue(&self) -> Option<&'a Member> {
-        let has_outage = |voter: &&Member| {
-            voter.number.is_some_and(|number| self.healing.outages.contains_key(&number))
-        };
-        let is_overdue = |voter: &&Member| match self.prospect_with_room(voter) {
-            Some(Prospect::Succeeded) => true,
-            // A cause that lets it go at once may show only after the successor's pod was created.
-            Some(Prospect::Removed) => self.has_successor(voter),
-            _ => false,
-        };
-        self.voters().filter(has_outage).find(is_overdue).filter(|_| self.has_healthy_quorum())
+        let down = || self.voters().filter(|voter| !voter.healthy);
+        let voter = down().find(|voter| self.successor(voter).is_some());
+        let voter = voter.or_else(|| down().find(|voter| self.is_due(voter)));
+        voter.filter(|_| self.has_healthy_quorum())
+    }
+
+    /// Whether this voter has had its time, and only the gate keeps it.
+    pub(crate) fn is_due(&self, voter: &Member) -> bool {
+        self.prospect_with_room(voter) == Some(Prospect::Succeeded)
+    }
+
+    /// What this voter holds that its successor needs, and for how long the successor has had no node because of that.
+    pub(crate) fn in_the_way(&self, voter: &Member) -> Option<(InTheWay, SignedDuration)> {
+        let held = *self.healing.in_the_way.get(&voter.number?)?;
+        let (successor, _) = self.successor(voter)?;
+        let pending = self.observed.revisions.get(&successor)?.unschedulable.as_ref()?;
+        let waited = self.now.duration_since(pending.since);
+        (waited >= UNSCHEDULABLE_AFTER).then_some((held, waited))
     }
 
     /// Whether a pod that waits to join has not started in time, so that another one should be tried.
     pub(crate) fn is_start_overdue(&self, number: u32) -> bool {
         let outage = self.healing.outages.get(&number);
-        outage.is_some_and(|outage| self.now >= self.deadline_of_new_member(outage.since))
+        let time = self.desired.replace_after.max(START_TIME);
+        outage.is_some_and(|outage| self.now >= after(outage.since, time))
     }
 
     /// Whether a pod that waits to join stays although it does not start.
@@ -103,58 +124,87 @@ impl<'a> ClusterView<'a> {
         (self.observed.pod_refusal.is_some() || new.any(has_no_place)).then_some(Exception::NoPlace)
     }
 
-    /// Whether too many new members before this one have failed to join.
+    /// Whether too many new members have failed to join between the newest voter and this one.
     pub(crate) fn is_last_attempt(&self, number: u32) -> bool {
-        self.healing.failed_joins.range(..number).count() >= MOST_FAILED_JOINS
+        let newest_voter = self.voters().filter_map(|voter| voter.number).max();
+        let failed = self.healing.failed_joins.range(..number);
+        failed.filter(|failed| Some(**failed) > newest_voter).count() >= MOST_FAILED_JOINS
     }
 
-    /// Whether a pod waits to join the membership without this voter.
-    fn has_successor(&self, voter: &Member) -> bool {
+    /// The pod that waits to join the membership without this voter, and its number.
+    fn successor(&self, voter: &Member) -> Option<(u32, &'a MemberPod)> {
         let members = self.numbers();
-        let mut new = self.observed.pods.iter().filter(|(number, _)| !members.contains(number));
-        new.any(|(number, pod)| {
-            let staying = members.iter().filter(|member| Some(**member) != voter.number);
-            let initial = staying.chain([number]).copied().collect();
-            pod.role == PodRole::Joiner(initial) && !pod.marked && !pod.is_about_to_end()
-        })
+        let pods = self.observed.pods.iter().map(|(number, pod)| (*number, pod));
+        pods.filter(|(number, _)| voter.number.is_some() && !members.contains(number)).find(
+            |(number, pod)| {
+                let staying = members.iter().filter(|member| Some(**member) != voter.number);
+                let initial = staying.chain([number]).copied().collect();
+                pod.role == PodRole::Joiner(initial) && !pod.marked && !pod.is_about_to_end()
+            },
+        )
     }
 
-    /// The same as [`Self::prospect`], if there is a place for a successor.
+    /// Decides about a voter that has had its time.
+    fn gate(&self, voter: &Member) -> Prospect {
+        let can_run = |(number, pod): (u32, &MemberPod)| {
+            pod.is_ready_to_join() && pod.node.works() && !differs_from_new_pods(self, number)
+        };
+        if self.successor(voter).is_some_and(can_run) {
+            return Prospect::Removed;
+        }
+        let refusal = self.observed.pod_refusal.as_ref();
+        let needs_quota = refusal.is_some_and(|refusal| refusal.fits_without == voter.number);
+        let held = self.in_the_way(voter).map(|(held, _)| held);
+        let needs_volume = needs_quota || held == Some(InTheWay::Volume);
+        let may_lose_data = self.healing.volume_given_up == voter.number;
+        match voter.number.is_some_and(|number| has_volume(self.observed, number)) {
+            true if needs_volume && may_lose_data => Prospect::Removed,
+            true if needs_volume => Prospect::Kept(Exception::OwnVolume),
+            // Its data would not outlast any deletion of its pod, so nobody is asked.
+            false if needs_quota || held.is_some() => Prospect::Removed,
+            _ => self.obstacle().map_or(Prospect::Succeeded, Prospect::Kept),
+        }
+    }
+
+    /// The same as [`Self::prospect`], without the gate.
     fn prospect_with_room(&self, member: &Member) -> Option<Prospect> {
-        let by_cause = match self.health(member) {
+        match self.health(member) {
             MemberHealth::Healthy => return None,
             MemberHealth::Unmanaged if self.is_old(member) && member.healthy => return None,
             MemberHealth::Unmanaged => return Some(Prospect::Kept(Exception::Unmanaged)),
             _ if self.fails_like_those_before(member) => {
                 return Some(Prospect::Kept(Exception::NoPlace));
             }
-            MemberHealth::Replace(_) => return Some(Prospect::Removed),
-            MemberHealth::ReplaceAt { until, .. } => Some(until),
-            MemberHealth::Waiting(_) | MemberHealth::Return(_) => None,
-        };
-        if let Some(exception) = self.exception(member) {
-            return Some(by_cause.map_or(Prospect::Kept(exception), Prospect::ReplacedAt));
+            MemberHealth::Lost(_) => return Some(Prospect::Removed),
+            MemberHealth::Waiting(_) | MemberHealth::Return(_) => {}
         }
-        let deadline = self.deadline(member).min(by_cause.unwrap_or(Timestamp::MAX));
+        // It gets its time all the same, because a deleted Node may register again.
+        let is_stranded = self.volume_nodes(member) == Some(&NodeState::Gone) && !member.healthy;
+        if let Some(exception) = self.exception(member).filter(|_| !is_stranded) {
+            return Some(Prospect::Kept(exception));
+        }
+        let deadline = self.deadline(member);
         Some(if self.now < deadline {
             Prospect::ReplacedAt(deadline)
-        } else if member.learner {
-            // It has never voted, so its volume is not worth keeping.
+        } else if member.learner || is_stranded {
             Prospect::Removed
         } else {
             Prospect::Succeeded
         })
     }
 
-    /// Why the deadline does not apply to this member.
+    /// Why the deadline does not apply to this member. A learner has never voted, so the state of the others is no reason
+    /// to keep it.
     fn exception(&self, member: &Member) -> Option<Exception> {
         let number = member.number?;
         let state = self.pod(member).map(|pod| &pod.state);
-        if self.observed.space.is_disputed || self.healing.foreign_data.contains(&number) {
+        let is_added_by_hand = |other: &Member| other.number.is_none() && !self.is_old(other);
+        let is_disputed = self.observed.space.is_disputed && !member.learner;
+        if is_disputed || self.healing.foreign_data.contains(&number) {
             Some(Exception::DisputedData)
         } else if state == Some(&PodState::Unlabelled) {
             Some(Exception::UserEdit)
-        } else if self.all().any(|other| other.number.is_none()) {
+        } else if !member.learner && self.all().any(is_added_by_hand) {
             Some(Exception::Unmanaged)
         } else if self.is_being_changed(member, number) {
             Some(Exception::OwnChange)
@@ -165,15 +215,19 @@ impl<'a> ClusterView<'a> {
         }
     }
 
+    /// A change explains no outage of a node, and cannot be taken back there.
     fn is_being_changed(&self, member: &Member, number: u32) -> bool {
         // A recreated pod has a `change` even if its image stays.
         let tries_new_image = revision(self, member).is_some_and(|revision| {
             let change = revision.change.as_ref();
             change.is_some_and(|change| change.from != revision.image && !change.back)
         });
-        tries_new_image && self.observed.record.rollout.is_some()
-            || self.crashes_after_own_change(member)
-            || self.observed.space.is_defragmenting(number)
+        let has_node = self.observed.node_of(number).is_none_or(NodeState::works)
+            && self.volume_nodes(member).is_none();
+        has_node
+            && (tries_new_image && self.observed.record.rollout.is_some()
+                || self.crashes_after_own_change(member)
+                || self.observed.space.is_defragmenting(number))
     }
 
     fn takes_part(&self, member: &Member, number: u32) -> bool {
@@ -194,7 +248,7 @@ impl<'a> ClusterView<'a> {
         let has_data =
             |number| has_volume(self.observed, number) || self.pod(member).is_some_and(stays);
         let has_had_its_time = |number: u32| {
-            matches!(self.health(member), MemberHealth::Replace(_))
+            matches!(self.health(member), MemberHealth::Lost(_))
                 || self.now >= self.deadline(member) && !self.takes_part(member, number)
         };
         member.learner
@@ -204,26 +258,27 @@ impl<'a> ClusterView<'a> {
                 .is_some_and(|it| self.is_last_attempt(it) && has_data(it) && has_had_its_time(it))
     }
 
-    fn deadline_of_new_member(&self, since: Timestamp) -> Timestamp {
-        self.deadline_after(since).max(since.checked_add(START_TIME).unwrap_or(Timestamp::MAX))
-    }
-
     /// When this member is replaced unless it recovers.
     fn deadline(&self, member: &Member) -> Timestamp {
-        let Some(outage) = member.number.and_then(|number| self.healing.outages.get(&number))
-        else {
-            return Timestamp::MAX;
-        };
-        let deadline = if member.learner {
-            self.deadline_of_new_member(outage.since)
-        } else {
-            self.deadline_after(outage.since)
-        };
-        if !self.pod(member).is_some_and(|pod| matches!(pod.state, PodState::Running { .. })) {
-            return deadline;
-        }
-        let starts = [Some(outage.since), outage.running_since, self.healing.quorum_since];
-        let start = starts.into_iter().flatten().max().unwrap_or(outage.since);
-        deadline.max(start.checked_add(REPLAY_TIME).unwrap_or(Timestamp::MAX))
+        let Some(number) = member.number else { return Timestamp::MAX };
+        let Some(outage) = self.healing.outages.get(&number) else { return Timestamp::MAX };
+        let runs = self.pod(member).is_some_and(MemberPod::runs);
+        let may_attach = has_volume(self.observed, number)
+            && self.pod(member).is_none_or(|pod| {
+                pod.node == NodeState::Gone || matches!(pod.state, PodState::Pending(_))
+            })
+            && revision(self, member).is_none_or(|revision| revision.unschedulable.is_none());
+        let at_least = [
+            member.learner.then(|| after(outage.since, START_TIME)),
+            runs.then(|| after(outage.running_since.unwrap_or(outage.since), REPLAY_TIME)),
+            outage.moving_since.filter(|_| may_attach).map(|since| after(since, MOVE_TIME)),
+        ];
+        let usual = after(outage.since, self.desired.replace_after);
+        at_least.into_iter().flatten().fold(usual, Timestamp::max)
     }
+}
+
+/// `replaceAfter` can be too long for a timestamp.
+fn after(since: Timestamp, time: SignedDuration) -> Timestamp {
+    since.checked_add(time).unwrap_or(Timestamp::MAX)
 }

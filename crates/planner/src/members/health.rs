@@ -1,4 +1,4 @@
-//! Says what is wrong with a member, and whether that cause has a remedy of its own. `deadline.rs` covers all causes.
+//! Says what is wrong with a member, and whether it can come back. `deadline.rs` decides what follows from that.
 //!
 //! The crate defines the [terms](crate#terms).
 
@@ -36,14 +36,12 @@ pub(crate) const VOLUME_UNREACHABLE: &str =
 pub(crate) enum MemberHealth {
     /// The member answers, and its data, volume, node and pod have no problem.
     Healthy,
-    /// The member may recover by itself, so only the general deadline applies.
+    /// The member may recover by itself.
     Waiting(String),
-    /// The member is replaced at this time unless it is healthy before.
-    ReplaceAt { why: String, until: Timestamp },
     /// The pod does not come back, and the member returns on its volume.
     Return(String),
-    /// The member does not come back and must be replaced.
-    Replace(String),
+    /// The member's data is gone or outvoted, or it never had any and cannot start.
+    Lost(String),
     /// The operator did not add the member and does not change it.
     Unmanaged,
 }
@@ -53,10 +51,7 @@ impl MemberHealth {
     pub(crate) fn why(&self) -> Option<&str> {
         match self {
             Self::Healthy | Self::Unmanaged => None,
-            Self::Waiting(why)
-            | Self::ReplaceAt { why, .. }
-            | Self::Return(why)
-            | Self::Replace(why) => Some(why),
+            Self::Waiting(why) | Self::Return(why) | Self::Lost(why) => Some(why),
         }
     }
 }
@@ -70,22 +65,33 @@ impl ClusterView<'_> {
                 return MemberHealth::Waiting(DISPUTED.into());
             }
             // The member must not return on this data, whatever the state of its pod.
-            return MemberHealth::Replace(CORRUPT.into());
+            return MemberHealth::Lost(CORRUPT.into());
         }
         let Some(pod) = self.pod(member) else { return self.health_without_pod(member, number) };
         // The pod is `shutting_down`, and its etcd still answers. It keeps running until the operator releases it.
         if is_leaving(self, member) {
             return MemberHealth::Waiting(shutdown_message(self, member));
         }
-        if let Some(health) = self.health_on_volume(member, number, pod) {
-            return health;
+        if !member.healthy && return_step(self.observed, number, self.now).is_some() {
+            let why = "its pod has terminated, and its volume still exists";
+            return MemberHealth::Return(why.into());
         }
-        if let Some(health) = self.health_by_node(&pod.node, "its node") {
-            return health;
+        if !member.healthy && self.volume_nodes(member).is_some() {
+            return MemberHealth::Waiting(VOLUME_UNREACHABLE.into());
+        }
+        match pod.node {
+            // `Unknown`: the operator has no permission to read nodes, so the pod's state must decide.
+            NodeState::Ready | NodeState::Unknown => {}
+            NodeState::Away(_) => return MemberHealth::Waiting("its node is not ready".into()),
+            NodeState::Gone if has_volume(self.observed, number) => {
+                let why = "its node is gone; it will return on its volume once its pod is gone";
+                return MemberHealth::Waiting(why.into());
+            }
+            NodeState::Gone => return MemberHealth::Lost("its node is gone".into()),
         }
         // A joining etcd starts only if its pod's `--initial-cluster` is the present membership.
         if !member.started && !self.matches_membership(pod) {
-            return MemberHealth::Replace("its pod was created for a different membership".into());
+            return MemberHealth::Lost("its pod was created for a different membership".into());
         }
         self.health_by_pod(member, pod)
     }
@@ -119,31 +125,11 @@ impl ClusterView<'_> {
         stays && rollout.is_some_and(|rollout| rollout.is_recreating(member.number))
     }
 
-    /// Judges a member that has a volume and does not answer, if its pod has ended, has lost its node or cannot reach
-    /// the volume. `None` in all other cases.
-    fn health_on_volume(
-        &self,
-        member: &Member,
-        number: u32,
-        pod: &MemberPod,
-    ) -> Option<MemberHealth> {
-        let volume = self.observed.volumes.get(&number).filter(|volume| !volume.terminating)?;
-        if member.healthy {
-            return None;
-        }
-        if return_step(self.observed, number, self.now).is_some() {
-            return Some(MemberHealth::Return(
-                "its pod has terminated, and its volume still exists".into(),
-            ));
-        }
-        if pod.node == NodeState::Gone {
-            let why = "its node is gone; it will return on its volume once its pod is gone";
-            return Some(MemberHealth::Waiting(why.into()));
-        }
-        let waits = matches!(pod.state, PodState::Pending(_)) && !pod.is_about_to_end();
-        let since = volume.node_away.filter(|_| waits)?;
-        // A volume's node has as much time to return as a pod's node.
-        Some(self.replace_after_timeout(since, VOLUME_UNREACHABLE.into()))
+    /// The state of the nodes that can use the member's volume, if its pod waits because none of them is ready.
+    pub(crate) fn volume_nodes(&self, member: &Member) -> Option<&NodeState> {
+        let volume = self.observed.volumes.get(&member.number?).filter(|it| !it.terminating)?;
+        let pod = self.pod(member).filter(|pod| !pod.is_about_to_end())?;
+        volume.node_away.as_ref().filter(|_| matches!(pod.state, PodState::Pending(_)))
     }
 
     /// The health of a member without a pod. Without a volume its data is gone, unless a node that is away may still
@@ -159,34 +145,13 @@ impl ClusterView<'_> {
         if volume.is_some_and(|volume| volume.terminating) {
             return MemberHealth::Waiting("its pod is gone and its volume is being deleted".into());
         }
-        let lost = match volume {
-            None => "its pod and its data are gone",
-            Some(_) => {
-                "its pod is gone, and its volume may still be in use on a node that is not ready"
-            }
-        };
-        let node = self.observed.record.members.get(&number).map(|recorded| &recorded.node);
-        let subject = "its pod is gone, but the node that ran it";
-        match node.and_then(|node| self.health_by_node(node, subject)) {
-            // The pod's last node may still return.
-            Some(waiting @ MemberHealth::ReplaceAt { .. }) => waiting,
-            // Report the lost pod as the reason, not the node.
-            _ => MemberHealth::Replace(lost.into()),
+        let is_away = matches!(self.observed.node_of(number), Some(NodeState::Away(_)));
+        if is_away || volume.is_some() {
+            return MemberHealth::Waiting(
+                "its pod is gone, but the node that ran it is not ready".into(),
+            );
         }
-    }
-
-    /// Judges a member by its node, which the message calls `subject`. `None` if the node has no known problem.
-    fn health_by_node(&self, node: &NodeState, subject: &str) -> Option<MemberHealth> {
-        match node {
-            // `Unknown`: the operator has no permission to read nodes, so the pod's state must decide.
-            NodeState::Ready | NodeState::Unknown => None,
-            // The Node was deleted or has the out-of-service taint. A member that still answers there is replaced even
-            // if it has a volume, because it cannot return while its old pod runs.
-            NodeState::Gone => Some(MemberHealth::Replace("its node is gone".into())),
-            NodeState::Away(since) => {
-                Some(self.replace_after_timeout(*since, format!("{subject} is not ready")))
-            }
-        }
+        MemberHealth::Lost("its pod and its data are gone".into())
     }
 
     fn health_by_pod(&self, member: &Member, pod: &MemberPod) -> MemberHealth {
@@ -196,24 +161,21 @@ impl ClusterView<'_> {
             }
             // `RestoreRefused`: the pod could not restore its backup, so it never had data.
             PodState::DataLost | PodState::RestoreRefused(_) => {
-                MemberHealth::Replace("its data is gone".into())
+                MemberHealth::Lost("its data is gone".into())
             }
-            // A member with a volume normally returns before this timeout, after `FAILED_POD_DELAY`.
-            PodState::Failed(since) => self.replace_after_timeout(*since, "its pod failed".into()),
+            PodState::Failed(_) => MemberHealth::Waiting("its pod failed".into()),
             PodState::CrashLooping(_) if self.image_is_changing(member) => {
                 MemberHealth::Waiting("its image was changed and it is restarting".into())
             }
             PodState::CrashLooping(_) if self.is_recreated(member) => MemberHealth::Waiting(
                 "its new pod is crash-looping: see its log, and correct spec.pod".into(),
             ),
-            PodState::CrashLooping(since) => {
-                self.replace_after_timeout(*since, "it is crash-looping".into())
-            }
+            PodState::CrashLooping(_) => MemberHealth::Waiting("it is crash-looping".into()),
             PodState::Pending(why) => MemberHealth::Waiting(format!("its pod is pending: {why}")),
             // `Outdated`: etcd does not run, and the pod has an old template. `started`: the member's etcd has run
             // before. One that never ran has no data, so replacing it loses nothing.
             PodState::Outdated if !member.started => {
-                MemberHealth::Replace("its pod was created from an earlier spec".into())
+                MemberHealth::Lost("its pod was created from an earlier spec".into())
             }
             PodState::Outdated => MemberHealth::Waiting(
                 "its pod is pending and was created from an earlier spec".into(),
@@ -223,7 +185,7 @@ impl ClusterView<'_> {
             PodState::Unlabelled => MemberHealth::Waiting(UNLABELLED.into()),
             // A running pod gets this state from a CORRUPT alarm, but never while the data is disputed. So replacing
             // the member is safe.
-            PodState::Corrupt => MemberHealth::Replace(CORRUPT.into()),
+            PodState::Corrupt => MemberHealth::Lost(CORRUPT.into()),
             PodState::Running { .. } if member.healthy => MemberHealth::Healthy,
             // A new learner does not answer before it has the leader's snapshot, and often for seven seconds more,
             // which is etcd's request timeout.
@@ -234,25 +196,6 @@ impl ClusterView<'_> {
                 MemberHealth::Waiting("it is not responding to health checks".into())
             }
         }
-    }
-
-    /// Judges a problem that began at `since`: the member is replaced once it has lasted for
-    /// `spec.recovery.replaceAfter`.
-    fn replace_after_timeout(&self, since: Timestamp, why: String) -> MemberHealth {
-        let until = self.deadline_after(since);
-        if self.now >= until {
-            MemberHealth::Replace(why)
-        } else {
-            MemberHealth::ReplaceAt { why, until }
-        }
-    }
-
-    /// When a problem that began at `since` has lasted for `spec.recovery.replaceAfter` beside a quorum. After an
-    /// outage of all nodes, the last one to return would otherwise lose its member.
-    pub(crate) fn deadline_after(&self, since: Timestamp) -> Timestamp {
-        let start = self.healing.quorum_since.map_or(since, |quorum| quorum.max(since));
-        // `replace_after` can be too long for a timestamp.
-        start.checked_add(self.desired.replace_after).unwrap_or(Timestamp::MAX)
     }
 }
 

@@ -104,9 +104,9 @@ pub(crate) fn with_question(inputs: Inputs<'_>, plan: Plan) -> Plan {
         {
             unmanaged_question(inputs, &loss)
         }
-        _ => plan.question.clone().filter(|asked| asked.subject != Subject::Recovery),
+        _ => None,
     };
-    Plan { question, ..plan }
+    Plan { question: question.or(plan.question), ..plan }
 }
 
 /// Asks whether the unmanaged members that are left are lost. The answer also names the managed voters that are gone,

@@ -1,4 +1,4 @@
-//! Replaces members that do not come back, and deletes pods and volumes that no member uses.
+//! Removes the members that `members/deadline.rs` gives up, and deletes pods and volumes that no member uses.
 //!
 //! Only managed members are replaced.
 

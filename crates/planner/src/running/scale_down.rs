@@ -17,7 +17,7 @@ enum RemovalRank {
     DownVoter,
     /// It still answers, but must be replaced anyway.
     DueForReplacement,
-    /// Its pod is shutting down while a `preStop` hook keeps etcd running, or it will be replaced unless it recovers.
+    /// Its pod is shutting down while a `preStop` hook keeps etcd running, or its node is not ready.
     MayLeaveSoon,
     Learner,
     Follower,
@@ -66,12 +66,13 @@ pub(crate) fn is_too_many(view: &ClusterView<'_>) -> bool {
 fn rank(view: &ClusterView<'_>, member: &Member) -> Option<RemovalRank> {
     let is_healthy = view.is_healthy(member);
     match view.health(member) {
-        MemberHealth::Replace(_) if !is_healthy => Some(RemovalRank::DownForGood),
+        MemberHealth::Lost(_) if !is_healthy => Some(RemovalRank::DownForGood),
         _ if !is_healthy && member.learner => Some(RemovalRank::DownLearner),
         _ if !is_healthy => Some(RemovalRank::DownVoter),
-        MemberHealth::Replace(_) => Some(RemovalRank::DueForReplacement),
-        MemberHealth::ReplaceAt { .. } => Some(RemovalRank::MayLeaveSoon),
-        _ if is_leaving(view, member) => Some(RemovalRank::MayLeaveSoon),
+        MemberHealth::Lost(_) => Some(RemovalRank::DueForReplacement),
+        _ if is_leaving(view, member) || view.pod(member).is_some_and(|pod| !pod.node.works()) => {
+            Some(RemovalRank::MayLeaveSoon)
+        }
         _ if member.learner => Some(RemovalRank::Learner),
         _ => (Some(member.id) != view.members.leader).then_some(RemovalRank::Follower),
     }

@@ -15,7 +15,6 @@ use crate::members::descriptions::last_attempt;
 use crate::members::health::FAILED_POD_DELAY;
 use crate::running::rollout;
 use crate::running::shutdown::{waits_for_successor, wanted_members};
-use crate::values::node::NodeState;
 use crate::values::observed::{Member, MemberPod, PodRole, PodState, quorum};
 use crate::values::plan::{Decision, PlannedStep, PodData, Step};
 
@@ -52,7 +51,7 @@ pub(crate) fn add_parallel_learner(view: &ClusterView<'_>) -> Option<PlannedStep
 pub(crate) fn should_delay_promotion(view: &ClusterView<'_>) -> bool {
     let has_room = view.learners().count() < view.members.learner_limit;
     let next = parallel_joiners(view).first().and_then(|number| view.observed.pods.get(number));
-    has_room && etcd_accepts_learner(view) && next.is_some_and(is_ready)
+    has_room && etcd_accepts_learner(view) && next.is_some_and(MemberPod::is_ready_to_join)
 }
 
 /// The waiting pods that may join before the present learners are promoted.
@@ -104,7 +103,7 @@ fn add_learner(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<Planne
         return None;
     }
     let number = *waiting.first()?;
-    view.observed.pods.get(&number).filter(|pod| is_ready(pod))?;
+    view.observed.pods.get(&number).filter(|pod| pod.is_ready_to_join())?;
     if !etcd_accepts_learner(view) {
         return None;
     }
@@ -119,11 +118,6 @@ fn etcd_accepts_learner(view: &ClusterView<'_>) -> bool {
     let voters = view.voters().count();
     // A single voter is exempt, or the cluster could never grow.
     voters == 1 || view.healthy_voters() >= quorum(voters + 1)
-}
-
-/// Whether the pod's name is in DNS, and the pod only waits for its member to be added.
-fn is_ready(pod: &MemberPod) -> bool {
-    pod.published && pod.state == PodState::Gated
 }
 
 /// Creates one more waiting pod, if one is needed. It will join after those that are `waiting` already.
@@ -180,13 +174,11 @@ pub(crate) fn waiting(view: &ClusterView<'_>) -> BTreeSet<u32> {
 /// deletion by `replace::leftover_pod`, since the next pod may fail for the same reason.
 fn can_join(view: &ClusterView<'_>, number: u32, pod: &MemberPod) -> bool {
     let is_kept = view.keeps_waiting_pod(number);
-    let within = |since, limit: SignedDuration| view.now.duration_since(since) < limit;
     let waits = match &pod.state {
-        PodState::Pending(_) | PodState::Gated => {
-            is_ready(pod) || is_kept || !view.is_start_overdue(number)
+        PodState::Pending(_) | PodState::Gated | PodState::CrashLooping(_) => {
+            pod.is_ready_to_join() || is_kept || !view.is_start_overdue(number)
         }
-        PodState::Failed(since) => within(*since, FAILED_POD_DELAY),
-        PodState::CrashLooping(since) => is_kept || within(*since, view.desired.replace_after),
+        PodState::Failed(since) => view.now.duration_since(*since) < FAILED_POD_DELAY,
         // In the first three states, the pod has an old template, has lost its data, or could not restore its backup.
         // In the others etcd already runs, so the pod is not waiting to join.
         PodState::Outdated
@@ -197,11 +189,9 @@ fn can_join(view: &ClusterView<'_>, number: u32, pod: &MemberPod) -> bool {
         | PodState::Corrupt
         | PodState::Running { .. } => false,
     };
-    // `Unknown` means that the operator may not read nodes, which must not keep the cluster from growing.
-    let node = matches!(pod.node, NodeState::Ready | NodeState::Unknown);
     // A learner that was removed because it did not start still has its gated pod.
     let has_failed = view.healing.failed_joins.contains(&number);
-    node && waits && !pod.is_about_to_end() && !pod.marked && !has_failed
+    pod.node.works() && waits && !pod.is_about_to_end() && !pod.marked && !has_failed
 }
 
 /// What this waiting pod waits for.

@@ -32,6 +32,7 @@ use crate::values::inputs::Inputs;
 use crate::values::node::UNUSUAL_WAIT;
 use crate::values::observed::{Member, Members, PodState, quorum};
 use crate::values::plan::{Decision, Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
+use crate::values::question::resolve_command;
 
 /// Returns the step of the first rule that has one. Without any, the message lists what the members and the rules wait
 /// for.
@@ -77,6 +78,8 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
         .or_else(|| spread::step(&view, is_healthy))
         .or_else(|| step_of(maintenance::next(&view)))
         .or_else(|| step_of(rollout::next(&view, is_healthy)));
+    // It stays open beside a step, because the member's return may be refused again and again.
+    let question = succession::question(&view);
     if let Some((step, mut why)) = step {
         // Earlier etcd versions refuse learners while any voter is down. If that voter is an old member of an adopted
         // etcd, the operator cannot repair it, so the step fails until the user acts. Say what to do.
@@ -85,7 +88,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
         {
             why = format!("{cause}; {why}");
         }
-        return Plan { image_to_pull, ..Plan::act(phase, step, why) };
+        return Plan { image_to_pull, question, ..Plan::act(phase, step, why) };
     }
     waits.extend(rollout::failed_template(desired, observed));
     // While upgrading, only the member whose turn it is can be down, and the rollout's problem says why. A full
@@ -96,7 +99,8 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
     {
         waits = vec![problem];
     }
-    Plan { image_to_pull, question: maintenance::question(&view), ..wait(&view, phase, &waits) }
+    let question = maintenance::question(&view).or(question);
+    Plan { image_to_pull, question, ..wait(&view, phase, &waits) }
 }
 
 /// Records that the cluster serves, with its etcd cluster ID. The status lacks that if it was lost, or if the operator
@@ -228,10 +232,7 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
         MemberHealth::Waiting(why) | MemberHealth::Return(why) if !is_unusual(view, member) => {
             Some(format!("{name}: {why}"))
         }
-        MemberHealth::Waiting(why)
-        | MemberHealth::Return(why)
-        | MemberHealth::ReplaceAt { why, .. }
-        | MemberHealth::Replace(why) => {
+MemberHealth::Waiting(why) | MemberHealth::Return(why) | MemberHealth::Lost(why) => {
             let next = what_follows(view, member).map(|next| format!("; {next}"));
             let (why, hint) = (why.trim_end_matches('.'), where_to_look(view, member));
             Some(format!("{name}: {why}{}{}", hint.unwrap_or_default(), next.unwrap_or_default()))
@@ -254,12 +255,12 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
 }
 
 /// Whether the member has been down for too long for an ordinary start. Only then does its message mention a
-/// replacement. During an adoption none follows.
+/// replacement. A learner of an adoption gets the advice for that instead.
 fn is_unusual(view: &ClusterView<'_>, member: &Member) -> bool {
     let outage = member.number.and_then(|number| view.healing.outages.get(&number));
     let usual = UNUSUAL_WAIT.min(view.desired.replace_after);
     outage.is_some_and(|outage| view.now.duration_since(outage.since) >= usual)
-        && !view.is_adopting()
+        && !(view.is_adopting() && member.learner)
 }
 
 /// Only the Events of a pod that has a node say why it stays pending, as when its volume cannot be mounted.
@@ -287,6 +288,10 @@ fn what_follows(view: &ClusterView<'_>, member: &Member) -> Option<String> {
             Some(it) => format!("it is kept, because Kubernetes refuses its successor: {}", it.message),
             None => "it is kept until there is a place for its successor".into(),
         },
+        Prospect::Kept(Exception::OwnVolume) => format!(
+            "its successor needs its volume or its share of a quota: run {}",
+            resolve_command(&view.desired.cluster)
+        ),
         Prospect::Kept(Exception::OwnAccess) if !member.healthy => {
             "it is not replaced while it may take part in the cluster: check that the operator can reach its pod".into()
         }

@@ -1,46 +1,33 @@
-//! Replaces a voter whose deadline has passed for a cause that the operator does not know.
+//! Finds a place for the successor of a voter whose deadline has passed.
 //!
-//! Its data may be sound, so it stays until its successor has a place. etcd accepts no learner beside a voter that is
-//! down, so only the successor's pod comes first. That pod is made for the membership without the voter.
-
-use std::ops::Range;
+//! etcd accepts no learner beside a voter that is down, so only the successor's pod comes first. That pod is made for the
+//! membership without the voter. `members/deadline.rs` decides when the voter goes.
 
 use jiff::SignedDuration;
 
 use crate::members::cluster_view::{ClusterView, has_volume};
-use crate::members::deadline::Prospect;
-use crate::members::removal::UNSCHEDULABLE_AFTER;
+use crate::members::deadline::{Exception, Prospect};
 use crate::running::scale_up;
-use crate::values::observed::{Member, PodState};
+use crate::values::healing::InTheWay;
+use crate::values::observed::Member;
 use crate::values::plan::{PlannedStep, Step};
+use crate::values::question::{Question, Subject};
 
-/// While a successor that needs the voter's node has waited for this long, the voter has no pod. If that has not helped
-/// by the end, the voter returns on its volume. The scheduler may miss that the node is free, but retries every pod after
-/// five minutes.
-const YIELDING: Range<SignedDuration> = UNSCHEDULABLE_AFTER..SignedDuration::from_mins(7);
+/// Until a successor that needs the voter's node has waited for this long, the voter has no pod. If that has not helped,
+/// the voter returns on its volume. The scheduler may miss that the node is free, but retries every pod after five minutes.
+const YIELDING: SignedDuration = SignedDuration::from_mins(7);
 
-/// Creates the successor's pod, makes room for it, or removes the voter.
+/// Creates the successor's pod, or makes room for it.
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    // `replace` removes a voter that need not wait for its successor.
-    let voter = view.overdue().filter(|voter| view.prospect(voter) != Some(Prospect::Removed))?;
+    let is_waiting =
+        |voter: &&Member| view.is_due(voter) && view.prospect(voter) != Some(Prospect::Removed);
+    let voter = view.overdue().filter(is_waiting)?;
     let waiting = scale_up::waiting(view);
-    let Some(successor) = waiting.first().and_then(|number| view.observed.pods.get(number)) else {
+    if waiting.is_empty() {
         // A refusal expires after a minute, and the pod is then tried again.
         return scale_up::create_pod(view, waiting).filter(|_| view.observed.pod_refusal.is_none());
-    };
-    // A running guard shows that the pod has its node, its volume and its Secrets.
-    if successor.state == PodState::Gated {
-        return remove(
-            view,
-            voter,
-            "it has not recovered, and the pod of its successor has started",
-        );
     }
-    let number = voter.number?;
-    if !has_volume(view.observed, number) {
-        let why = "it has not recovered, and its successor cannot be scheduled on another node";
-        return view.waited_for_node_of_member().and_then(|_| remove(view, voter, why));
-    }
+    let number = voter.number.filter(|number| has_volume(view.observed, *number))?;
     let revision = view.observed.revisions.get(&number);
     let has_node = revision.is_some_and(|revision| revision.unschedulable.is_none());
     let has_pod = view.pod(voter).is_some_and(|pod| !pod.is_about_to_end());
@@ -52,10 +39,38 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
 
 /// Whether this member stays without a pod for now, so that its successor can be scheduled.
 pub(crate) fn yields_its_node(view: &ClusterView<'_>, member: &Member) -> bool {
-    view.overdue().is_some_and(|voter| voter.id == member.id)
-        && view.waited_for_node_of_member().is_some_and(|waited| YIELDING.contains(&waited))
+    view.is_due(member)
+        && view
+            .in_the_way(member)
+            .is_some_and(|(held, waited)| held == InTheWay::Pod && waited < YIELDING)
 }
 
-fn remove(view: &ClusterView<'_>, voter: &Member, why: &str) -> Option<PlannedStep> {
-    view.can_replace(voter).then(|| view.remove(voter, why))?
+/// Asks whether to delete a volume that is in its successor's way.
+pub(crate) fn question(view: &ClusterView<'_>) -> Option<Question> {
+    let is_asked =
+        |voter: &&Member| view.prospect(voter) == Some(Prospect::Kept(Exception::OwnVolume));
+    let name = view.name(view.overdue().filter(is_asked)?);
+    let (lack, otherwise, then) = match &view.observed.pod_refusal {
+        Some(refusal) if refusal.fits_without.is_some() => (
+            "a ResourceQuota has no room",
+            "raise the quota",
+            "its successor gets its share of the quota",
+        ),
+        _ => (
+            "no PersistentVolume is available",
+            "add one",
+            "its successor starts once Kubernetes or you have made the PersistentVolume available again",
+        ),
+    };
+    Some(Question {
+        subject: Subject::Volume,
+        problem: format!(
+            "{name} is down, and {lack} for its successor; to keep its data, repair {name} or {otherwise}"
+        ),
+        effect: format!("{name} is removed and its PVC data-{name} is deleted; {then}"),
+        gives_up: format!(
+            "the data of {name}, so it cannot return; the other members have all writes"
+        ),
+        approval: name,
+    })
 }

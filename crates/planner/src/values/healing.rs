@@ -4,18 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-/// How long members have been down, and what earlier attempts have shown. With the default, a member is replaced only
-/// for a cause that carries its own time, such as a crash loop.
+/// How long members have been down, and what earlier attempts have shown. With the default, no deadline passes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Healing {
-    /// Since when the voters that are healthy now have been a quorum. No deadline runs before that.
-    pub quorum_since: Option<Timestamp>,
     /// The members that are not healthy, and the pods that have a node but are not ready to join, by number.
     pub outages: BTreeMap<u32, Outage>,
     /// The new members that were given up before they voted, since the cluster last matched its spec.
     pub failed_joins: BTreeSet<u32>,
     /// The pods whose volume holds data that is not their own.
     pub foreign_data: BTreeSet<u32>,
+    /// What members hold that their successors need in order to be scheduled, by the number of the old member.
+    pub in_the_way: BTreeMap<u32, InTheWay>,
+    /// The member whose volume the user has allowed to be deleted, in answer to [`crate::Subject::Volume`].
+    pub volume_given_up: Option<u32>,
     /// The member in [`crate::Sharing::moves`] cannot take its volume along, or cannot be spared for a restart,
     /// so a new member replaces it.
     pub moves_by_replacement: bool,
@@ -23,20 +24,33 @@ pub struct Healing {
 
 /// For rules that replace no member.
 pub(crate) static NO_OUTAGE: Healing = Healing {
-    quorum_since: None,
     outages: BTreeMap::new(),
     failed_joins: BTreeSet::new(),
     foreign_data: BTreeSet::new(),
+    in_the_way: BTreeMap::new(),
+    volume_given_up: None,
     moves_by_replacement: false,
 };
 
-/// The time during which a member has not been healthy, whatever states it went through.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// What the [`crate::Clock`] shows for a member that is down. Each time is the present minus the time counted, so it
+/// moves only while the clock stands still.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outage {
-    /// When it began.
+    /// When the member went down.
     pub since: Timestamp,
-    /// When its etcd first ran during the outage. Neither a restart nor a new pod gives it more time.
+    /// See [`crate::Downtime::running`].
     pub running_since: Option<Timestamp>,
-    /// The leader still exchanges Raft messages with the member's etcd, or cannot be asked about that.
+    /// See [`crate::Downtime::moving`].
+    pub moving_since: Option<Timestamp>,
+    /// The leader may still exchange Raft messages with the member's etcd.
     pub is_replicated: bool,
+}
+
+/// What a member holds that its successor needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InTheWay {
+    /// Its pod's place on a node.
+    Pod,
+    /// Its volume, of which there is no spare one.
+    Volume,
 }

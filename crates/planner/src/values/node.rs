@@ -20,6 +20,11 @@ pub enum NodeState {
 }
 
 impl NodeState {
+    /// Whether the node is Ready, as far as the operator can tell.
+    pub fn works(&self) -> bool {
+        matches!(self, Self::Ready | Self::Unknown)
+    }
+
     /// Whether the node has been away for at least [`UNUSUAL_WAIT`]. A short time means little: a pod that was deleted
     /// by force may still run, so the operator counts even a healthy node as away until the node has reported again.
     pub(crate) fn is_long_away(&self, now: Timestamp) -> bool {

@@ -115,8 +115,8 @@ pub struct MemberVolume {
     pub terminating: bool,
     /// The ID of the etcd cluster whose data it holds, if any.
     pub holds: Option<u64>,
-    /// Since when every node that can use the volume has been not ready or gone, if a pod waits for it.
-    pub node_away: Option<Timestamp>,
+    /// Set if a pod waits for it, and none of the nodes that can use it is ready. `Gone` only if all of them are.
+    pub node_away: Option<NodeState>,
     /// The volume's node is cordoned, or became ready so recently that the scheduler may not have retried the pod.
     /// A rollout then does not blame its new template for an unschedulable pod.
     pub is_closed: bool,
@@ -149,6 +149,17 @@ impl MemberPod {
     /// calls a deleted pod terminating while its `preStop` hook keeps etcd running.
     pub(crate) fn is_about_to_end(&self) -> bool {
         self.terminating
+    }
+
+    /// Whether its etcd runs. The state of a pod on a node that is down is out of date.
+    pub(crate) fn runs(&self) -> bool {
+        matches!(self.state, PodState::Running { .. }) && self.node.works()
+    }
+
+    /// Whether its name is in DNS, and it only waits for its member to be added. A running guard shows that the pod has
+    /// its node, its volume and its Secrets.
+    pub fn is_ready_to_join(&self) -> bool {
+        self.published && self.state == PodState::Gated
     }
 }
 

@@ -24,6 +24,8 @@ pub enum Subject {
     Recovery,
     /// A compaction that makes room in a full database.
     Compaction,
+    /// The volume of a member that is down, which is in its successor's way. The approval is the member's name.
+    Volume,
 }
 
 /// The command that answers the operator's questions, in backticks.

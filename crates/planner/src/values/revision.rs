@@ -135,12 +135,14 @@ pub struct PodRefusal {
     pub message: String,
     /// Whether the PVC was refused, and not the pod.
     pub is_claim: bool,
+    /// The member that is down, if only its own share of a quota keeps its successor out.
+    pub fits_without: Option<u32>,
 }
 
 impl PodRefusal {
     /// The refusal of the pod itself.
     pub fn of_pod(message: impl Into<String>) -> Self {
-        Self { message: message.into(), is_claim: false }
+        Self { message: message.into(), is_claim: false, fits_without: None }
     }
 
     /// A sentence that names the refused object.

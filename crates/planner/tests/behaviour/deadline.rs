@@ -2,13 +2,11 @@
 
 use jiff::{SignedDuration, Timestamp};
 use planner::{
-    Exception, Healing, NodeState, Outage, PodData, PodRole, PodState, Prospect, REPLAY_TIME,
-    RecordChange, StartFailure, Step, prospects,
+    Exception, Healing, InTheWay, NodeState, Outage, PodData, PodRole, PodState, Prospect,
+    REPLAY_TIME, RecordChange, StartFailure, Step, prospects,
 };
 
-use crate::builder::{
-    Cluster, FIRST, REPLACE_AFTER, ago, cluster, id, long_ago, now, recently, running,
-};
+use crate::builder::{Cluster, FIRST, ago, cluster, id, long_ago, now, recently, running};
 use crate::image_rollout::{OLD, new_rollout, revision};
 use crate::template_rollout::{FOURTH, SECOND, THIRD, recreating, template_changed};
 
@@ -16,8 +14,9 @@ const MOMENT: SignedDuration = SignedDuration::from_secs(1);
 
 impl Cluster {
     /// This member or waiting pod has not been healthy since then.
-    fn out_since(mut self, number: u32, since: Timestamp) -> Self {
-        let outage = Outage { since, running_since: None, is_replicated: false };
+    pub(crate) fn out_since(mut self, number: u32, since: Timestamp) -> Self {
+        let outage =
+            Outage { since, running_since: None, moving_since: None, is_replicated: false };
         self.healing.outages.insert(number, outage);
         self
     }
@@ -87,17 +86,95 @@ fn removal(number: u32) -> Step {
     Step::RemoveMember { id: id(number), number }
 }
 
+/// The third member has been down for `replaceAfter`, in each way that leaves its data intact.
+fn down_in_each_way() -> Vec<Cluster> {
+    let away = || NodeState::Away(long_ago());
+    let all = [
+        durable().pod_is(THIRD, unmounted()),
+        durable().pod_is(THIRD, PodState::CrashLooping(long_ago())),
+        durable().pod_is(THIRD, PodState::Failed(now())),
+        durable().node_is(THIRD, away()),
+        durable().node_is(THIRD, away()).without_pod(THIRD),
+        durable().pod_is(THIRD, unmounted()).edit_volume(THIRD, |it| it.node_away = Some(away())),
+    ];
+    all.map(|down| down.out_since(THIRD, long_ago())).into()
+}
+
 #[test]
-fn after_an_outage_of_all_nodes_the_deadline_runs_from_the_return_of_the_quorum() {
-    let off = ago(SignedDuration::from_hours(1));
-    let last_node = durable().node_is(THIRD, NodeState::Away(off)).out_since(THIRD, off);
-    for down in [last_node, down_for_a_day(unmounted())] {
-        let returned = |since| down.clone().edit_healing(|it| it.quorum_since = Some(since));
-        assert_eq!(returned(recently()).step(), None);
-        let deadline = Prospect::ReplacedAt(recently() + REPLACE_AFTER);
-        assert_eq!(returned(recently()).prospects(), [deadline]);
-        assert!(returned(long_ago()).step().is_some());
+fn whatever_the_cause_a_member_keeps_its_volume_until_its_successor_can_run() {
+    for down in down_in_each_way() {
+        assert_eq!(down.clone().out_since(THIRD, recently()).step(), None, "{down:?}");
+        assert_eq!(down.step(), Some(creates_successor()), "{down:?}");
+        down.clone().with_refusal().assert_kept(Exception::NoPlace);
+        let ready = down.with_successor();
+        ready.clone().unschedulable(FOURTH, 3_600).assert_kept(Exception::NoPlace);
+        assert_eq!(ready.clone().edit_pod(FOURTH, |pod| pod.published = false).step(), None);
+        assert_eq!(ready.step(), Some(removal(THIRD)));
     }
+}
+
+#[test]
+fn whatever_the_cause_the_exceptions_hold() {
+    for down in down_in_each_way() {
+        let mut disputed = down.clone();
+        disputed.observed.space.is_disputed = true;
+        disputed.assert_kept(Exception::DisputedData);
+        assert_eq!(down.unmanaged(true).prospects(), [Prospect::Kept(Exception::Unmanaged); 2]);
+    }
+}
+
+#[test]
+fn a_volume_that_cannot_leave_a_deleted_node_is_given_up_after_the_deadline() {
+    let stranded = overdue().edit_volume(THIRD, |it| it.node_away = Some(NodeState::Gone));
+    assert_eq!(stranded.clone().out_since(THIRD, recently()).step(), None);
+    assert_eq!(stranded.with_refusal().step(), Some(removal(THIRD)));
+}
+
+#[test]
+fn a_member_that_answers_on_a_deleted_node_keeps_a_volume_that_can_leave() {
+    durable().answering_on(THIRD, NodeState::Gone).assert_kept(Exception::OwnAccess);
+}
+
+#[test]
+fn a_volume_gets_eight_minutes_to_be_detached_from_a_node_that_is_gone() {
+    let moving = |time| overdue().edit_outage(THIRD, |it| it.moving_since = Some(ago(time)));
+    let time = SignedDuration::from_mins(8);
+    assert_eq!(moving(time - MOMENT).prospects(), [Prospect::ReplacedAt(now() + MOMENT)]);
+    assert_eq!(moving(time - MOMENT).with_successor().step(), None);
+    assert_eq!(moving(time).step(), Some(creates_successor()));
+    // Neither of these waits for its volume.
+    let crashing = moving(MOMENT).pod_state(THIRD, PodState::CrashLooping(now()));
+    for other in [crashing, moving(MOMENT).unschedulable(THIRD, 60)] {
+        assert_eq!(other.step(), Some(creates_successor()));
+    }
+}
+
+#[test]
+fn a_volume_that_is_in_its_successor_s_way_is_deleted_only_on_request() {
+    let mut tight_quota = overdue().with_refusal();
+    tight_quota.observed.pod_refusal.as_mut().unwrap().fits_without = Some(THIRD);
+    let few_volumes = overdue().with_successor().unschedulable(FOURTH, 10);
+    let few_volumes =
+        few_volumes.edit_healing(|it| it.in_the_way = [(THIRD, InTheWay::Volume)].into());
+    for (blocked, lack) in [(tight_quota, "ResourceQuota"), (few_volumes, "PersistentVolume")] {
+        blocked.assert_kept(Exception::OwnVolume);
+        let asked = blocked.question();
+        assert_eq!(
+            (asked.subject, asked.approval.as_str()),
+            (planner::Subject::Volume, "orders-0006")
+        );
+        assert!(
+            asked.problem.contains(lack) && asked.effect.contains("data-orders-0006"),
+            "{asked:?}"
+        );
+        let answered =
+            |number| blocked.clone().edit_healing(|it| it.volume_given_up = Some(number));
+        assert_eq!(answered(SECOND).step(), None);
+        assert_eq!(answered(THIRD).step(), Some(removal(THIRD)));
+        assert_eq!(blocked.without_volume(THIRD).step(), Some(removal(THIRD)));
+    }
+    let unasked = overdue().with_refusal().edit_healing(|it| it.volume_given_up = Some(THIRD));
+    unasked.assert_kept(Exception::NoPlace);
 }
 
 #[test]
@@ -213,15 +290,25 @@ fn a_member_is_kept_while_kubernetes_refuses_its_successor() {
     overdue().with_refusal().assert_kept(Exception::NoPlace);
 }
 
-/// The refused pod may be the member's own.
 #[test]
-fn a_successor_stays_when_the_member_turns_out_to_crash_loop() {
-    let crashing = overdue().pod_is(THIRD, PodState::CrashLooping(long_ago())).with_successor();
-    assert_eq!(crashing.step(), Some(removal(THIRD)));
-    let pulling = crashing.pod_state(FOURTH, PodState::Pending("pulling".into()));
-    assert_eq!(pulling.step(), Some(removal(THIRD)));
+fn a_successor_outlasts_the_restarts_in_a_crash_loop_and_the_outages_of_others() {
+    let pulling = |cluster: Cluster| cluster.pod_state(FOURTH, PodState::Pending("pulling".into()));
+    let restarted =
+        overdue().pod_state(THIRD, running()).edit_outage(THIRD, |it| it.is_replicated = true);
+    assert_eq!(restarted.clone().with_successor().step(), None);
+    assert_eq!(pulling(restarted.with_successor()).step(), None);
+
+    let five = cluster(5).on_volumes().with_revisions();
+    let down = |cluster: Cluster, number| {
+        cluster.pod_is(number, unmounted()).out_since(number, long_ago())
+    };
+    let role = PodRole::Joiner([4, 5, 7, 8, 9].into());
+    let both = down(down(five, SECOND), THIRD).waiting(9).edit_pod(9, |pod| pod.role = role);
+    assert_eq!(both.clone().pod_state(9, unmounted()).step(), None);
+    assert_eq!(both.step(), Some(removal(THIRD)));
 }
 
+/// The refused pod may be the member's own.
 #[test]
 fn a_refusal_does_not_cost_a_successor_that_exists() {
     assert_eq!(overdue().with_successor().with_refusal().step(), Some(removal(THIRD)));
@@ -236,7 +323,11 @@ fn a_member_is_kept_beside_one_that_the_operator_did_not_add() {
 
 #[test]
 fn a_member_frees_its_node_for_a_while_and_keeps_its_volume() {
-    let waited = |seconds| overdue().with_successor().blocked_by_anti_affinity(FOURTH, 3, seconds);
+    let waited = |seconds| {
+        let pending = overdue().with_successor().unschedulable(FOURTH, seconds);
+        pending.edit_healing(|it| it.in_the_way = [(THIRD, InTheWay::Pod)].into())
+    };
+    assert_eq!(waited(10).without_volume(THIRD).step(), Some(removal(THIRD)));
     assert_eq!(waited(9).step(), None);
     assert_eq!(waited(10).step(), Some(Step::RecreatePod { number: THIRD, image: None }));
     assert_eq!(waited(419).without_pod(THIRD).step(), None);
@@ -262,6 +353,14 @@ fn the_third_new_member_in_a_row_that_does_not_start_is_kept() {
         third.assert_kept(Exception::NoPlace);
         assert!(third.waits().contains("delete pod/orders-0009"), "{}", third.waits());
     }
+}
+
+#[test]
+fn a_new_voter_ends_a_row_of_failed_joins() {
+    let stuck = cluster(3).size(7).member(8, false).unstarted(11).out_since(11, long_ago());
+    let after = |failed: [u32; 2]| stuck.clone().edit_healing(|it| it.failed_joins = failed.into());
+    assert_eq!(after([7, 9]).step(), Some(removal(11)));
+    assert_eq!(after([9, 10]).prospects(), [Prospect::Kept(Exception::NoPlace)]);
 }
 
 #[test]

@@ -119,7 +119,7 @@ fn a_template_fails_after_the_timeout_for_members_if_its_pod_is_unschedulable() 
     assert!(fails_template(&late));
     // The volume is on a node that is away, so another template would not help.
     let volume = late.observed.volumes.get_mut(&SECOND).unwrap();
-    volume.node_away = Some(ago(SignedDuration::from_secs(9)));
+    volume.node_away = Some(planner::NodeState::Away(ago(SignedDuration::from_secs(9))));
     assert!(!fails_template(&late));
     let volume = late.observed.volumes.get_mut(&SECOND).unwrap();
     (volume.node_away, volume.is_closed) = (None, true);

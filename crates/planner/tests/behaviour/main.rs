@@ -14,6 +14,8 @@ mod builder;
 #[cfg(test)]
 mod circumstances;
 #[cfg(test)]
+mod clock;
+#[cfg(test)]
 mod closed_way;
 mod create;
 #[cfg(test)]

@@ -45,7 +45,7 @@ fn the_first_member_is_replaced_like_any_other() {
 }
 
 #[test]
-fn an_unhealthy_member_is_removed_after_the_timeout() {
+fn the_message_names_the_cause_and_the_deadline() {
     for (unhealthy, expected) in [
         (cluster(3).pod_is(THIRD, PodState::Failed(recently())), "its pod failed"),
         (cluster(3).pod_is(THIRD, PodState::CrashLooping(recently())), "it is crash-looping"),
@@ -55,19 +55,11 @@ fn an_unhealthy_member_is_removed_after_the_timeout() {
             "its pod is gone, but",
         ),
     ] {
-        let message = unhealthy.waits();
+        let message = unhealthy.out_since(THIRD, recently()).waits();
         assert!(
             message.contains(expected) && message.contains("it will be replaced at"),
             "{message}"
         );
-    }
-    for overdue in [
-        cluster(3).pod_is(THIRD, PodState::Failed(long_ago())),
-        cluster(3).pod_is(THIRD, PodState::CrashLooping(long_ago())),
-        cluster(3).node_is(THIRD, NodeState::Away(long_ago())),
-        cluster(3).node_is(THIRD, NodeState::Away(long_ago())).without_pod(THIRD),
-    ] {
-        assert_eq!(overdue.step(), Some(removal(THIRD)), "{overdue:?}");
     }
 }
 
@@ -126,7 +118,7 @@ fn a_learner_that_does_not_come_back_is_removed_too() {
 
 #[test]
 fn a_leader_moves_its_leadership_before_it_is_replaced() {
-    let overdue = cluster(3).leader(THIRD).answering_on(THIRD, NodeState::Away(long_ago()));
+    let overdue = cluster(3).leader(THIRD).answering_on(THIRD, NodeState::Gone);
     assert_eq!(overdue.step(), Some(Step::MoveLeader { to: id(FIRST), number: FIRST }));
 }
 
@@ -134,7 +126,7 @@ fn a_leader_moves_its_leadership_before_it_is_replaced() {
 fn leadership_moves_to_a_voter_without_problems() {
     let overdue = cluster(5)
         .leader(THIRD)
-        .answering_on(THIRD, NodeState::Away(long_ago()))
+        .answering_on(THIRD, NodeState::Gone)
         .answering_on(FIRST, NodeState::Away(recently()));
     assert_eq!(overdue.step(), Some(Step::MoveLeader { to: id(SECOND), number: SECOND }));
 }
@@ -156,13 +148,13 @@ fn no_voter_is_removed_while_the_leader_is_unknown() {
     assert_eq!(cluster(3).leader_unknown().without_pod(THIRD).step(), None);
 }
 
-/// All kubelets may stop reporting at once while etcd runs on.
+/// All Nodes may be deleted at once while etcd runs on.
 #[test]
-fn members_that_answer_on_unreachable_nodes_are_not_removed_one_after_the_other() {
+fn members_that_answer_on_deleted_nodes_are_not_removed_one_after_the_other() {
     let unreachable = |cluster: crate::builder::Cluster, numbers: &[u32]| {
-        numbers.iter().fold(cluster, |cluster, number| {
-            cluster.answering_on(*number, NodeState::Away(long_ago()))
-        })
+        numbers
+            .iter()
+            .fold(cluster, |cluster, number| cluster.answering_on(*number, NodeState::Gone))
     };
     for kept in [
         unreachable(cluster(3), &[FIRST, SECOND, THIRD]),
@@ -175,6 +167,12 @@ fn members_that_answer_on_unreachable_nodes_are_not_removed_one_after_the_other(
         assert_eq!(kept.step(), None, "{kept:?}");
     }
     assert_eq!(unreachable(cluster(3), &[THIRD]).step(), Some(removal(THIRD)));
+}
+
+#[test]
+fn a_member_that_answers_on_a_node_that_is_not_ready_is_kept() {
+    let message = cluster(3).answering_on(THIRD, NodeState::Away(long_ago())).waits();
+    assert!(message.contains("orders-0006: its node is not ready"), "{message}");
 }
 
 /// The observations contradict each other, since they were made at different times.

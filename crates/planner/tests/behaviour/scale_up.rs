@@ -270,6 +270,7 @@ fn a_pod_that_fails_before_it_joined_is_not_recreated_at_once() {
     ] {
         let fails =
             cluster(2).size(3).waiting(THIRD).edit_pod(THIRD, |pod| pod.state = state.clone());
+        let fails = fails.out_since(THIRD, if is_deleted { long_ago() } else { recently() });
         let deleted = Some(Step::DeletePod { number: THIRD });
         assert_eq!(fails.step(), deleted.filter(|_| is_deleted), "{state:?}");
     }

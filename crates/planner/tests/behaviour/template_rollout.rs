@@ -325,12 +325,13 @@ fn a_recreated_pod_that_crash_loops_keeps_its_volume() {
     let crashing = PodState::CrashLooping(ago(SignedDuration::from_hours(1)));
     let cluster =
         template_changed(3).on_volumes().down(SECOND).recreated(SECOND).pod_is(SECOND, crashing);
+    let cluster = cluster.out_since(SECOND, ago(SignedDuration::from_hours(1)));
     let returning = cluster.clone().rollout(recreating(SECOND));
     assert_eq!(returning.step(), None);
     assert!(returning.waits().contains("correct spec.pod"), "{}", returning.waits());
     // A member that crash-loops for another reason is replaced.
-    let removal = Step::RemoveMember { id: id(SECOND), number: SECOND };
-    assert_eq!(cluster.rollout(recreating(THIRD)).step(), Some(removal));
+    let step = cluster.rollout(recreating(THIRD)).step();
+    assert!(matches!(step, Some(Step::CreatePod { number: FOURTH, .. })), "{step:?}");
 }
 
 #[test]
@@ -396,7 +397,7 @@ fn each_refusal_of_a_new_member_has_its_own_remedy() {
         let mut cluster = replacing(SECOND);
         let message = format!("{kind} \"new\" is forbidden: {why}");
         cluster.observed.pod_refusal =
-            Some(planner::PodRefusal { message, is_claim: kind == claim });
+            Some(planner::PodRefusal { message, is_claim: kind == claim, fits_without: None });
         let problem = cluster.problem().unwrap();
         assert!(problem.contains(&format!("): {remedy}")), "{problem}");
         assert_eq!(problem.contains("PVC"), kind == claim, "{problem}");

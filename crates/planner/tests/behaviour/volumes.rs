@@ -25,12 +25,12 @@ impl Cluster {
         self
     }
 
-    fn edit_volume(mut self, number: u32, edit: impl FnOnce(&mut MemberVolume)) -> Self {
+    pub(crate) fn edit_volume(mut self, number: u32, edit: impl FnOnce(&mut MemberVolume)) -> Self {
         edit(self.observed.volumes.entry(number).or_insert_with(empty));
         self
     }
 
-    fn without_volume(mut self, number: u32) -> Self {
+    pub(crate) fn without_volume(mut self, number: u32) -> Self {
         self.observed.volumes.remove(&number);
         self
     }
@@ -144,16 +144,13 @@ fn a_failed_pod_is_recreated_after_ten_seconds() {
 fn far_from_its_volume(since: Timestamp) -> Cluster {
     durable()
         .edit_pod(SECOND, |pod| pod.state = PodState::Pending("no node".into()))
-        .edit_volume(SECOND, |volume| volume.node_away = Some(since))
+        .edit_volume(SECOND, |volume| volume.node_away = Some(NodeState::Away(since)))
 }
 
 #[test]
-fn a_member_far_from_its_volume_is_replaced_after_the_timeout_while_others_hold_a_quorum() {
-    let waits = far_from_its_volume(recently()).down(SECOND).waits();
+fn a_member_far_from_its_volume_has_the_usual_deadline() {
+    let waits = far_from_its_volume(long_ago()).down(SECOND).out_since(SECOND, recently()).waits();
     assert!(waits.contains("on a node that is unavailable; it will be replaced at"), "{waits}");
-    let late = far_from_its_volume(long_ago()).down(SECOND);
-    assert_eq!(late.step(), Some(Step::RemoveMember { id: id(SECOND), number: SECOND }));
-    assert!(!matches!(late.down(THIRD).step(), Some(Step::RemoveMember { .. })));
 }
 
 #[test]

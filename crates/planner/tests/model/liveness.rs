@@ -1,5 +1,6 @@
 //! From every state with a healthy quorum, with any one member stuck for ever, a cluster reaches its spec unless a named
-//! exception applies. It never replaces members without end.
+//! exception applies. It never replaces members without end, and deletes no volume with sound data unless a successor can
+//! run or the user has agreed. Meanwhile the operator may be absent, or a second member may flap.
 //!
 //! All combinations would take days. So each symptom and each starting state is tried, and a fixed sequence of draws
 //! picks the rest of its case. Unless the model is thorough, it draws the minor flags too, and has fewer scenarios.
@@ -15,22 +16,26 @@ use crate::mixed_members;
 use crate::modes::{Class, PLAIN};
 use crate::scenario::{self, Scenario, is_thorough, of};
 use crate::symptoms::{FLAGS, MAIN_FLAGS, Symptom, states_on_nodes};
-use crate::trial::{Case, Data, Lasting, Room, Trial};
+use crate::trial::{Case, Data, Disturbance, Lasting, Room, Trial};
 use crate::verdict::Verdict;
 use crate::world::{Budget, World, is_unmanaged};
 
 /// Repeated values are drawn more often.
-const ROOMS: [Room; 6] = [
+const ROOMS: [Room; 10] = [
     Room::SpareNode,
     Room::SpareNode,
     Room::FreedNode,
     Room::FreedNode,
     Room::NoNode,
     Room::Refused,
+    Room::TightQuota { answers: false },
+    Room::TightQuota { answers: true },
+    Room::FewVolumes { answers: false },
+    Room::FewVolumes { answers: true },
 ];
 
 /// Each of these must be the end of some trial. Otherwise the model would prove less than it seems to.
-const VERDICTS: [Verdict; 8] = [
+const VERDICTS: [Verdict; 9] = [
     Verdict::Healed,
     Verdict::PodsAreRetried,
     Verdict::Kept(Exception::OwnChange),
@@ -38,6 +43,7 @@ const VERDICTS: [Verdict; 8] = [
     Verdict::Kept(Exception::UserEdit),
     Verdict::Kept(Exception::DisputedData),
     Verdict::Kept(Exception::NoPlace),
+    Verdict::Kept(Exception::OwnVolume),
     Verdict::Kept(Exception::Unmanaged),
 ];
 
@@ -237,7 +243,12 @@ impl Trials {
             2..8 if matches!(symptom.state, Some(PodState::Pending(_))) => Data::Foreign,
             _ => Data::Sound,
         };
-        let case = Case { number: *number, symptom, lasting, room, data };
+        let disturbance = match self.draw(12) {
+            0 => Disturbance::OperatorAbsent,
+            1 => Disturbance::SecondMemberFlaps,
+            _ => Disturbance::None,
+        };
+        let case = Case { number: *number, symptom, lasting, room, data, disturbance };
         let mut trial = Trial::new(world, &case);
         let end = match trial.verdict() {
             Ok(verdict) => format!("{verdict:?}"),
@@ -245,7 +256,7 @@ impl Trials {
                 let error = format!("{error}: {:?}", trial.prospects());
                 let example = || {
                     let (from, to) = (summary(world), summary(&trial.world));
-                    format!("{error}\n{case:?}\nfrom {from}\nto {to}")
+                    format!("{error}\n{case:?}\nfrom {from}\nto {to}\n{}", trial.message)
                 };
                 self.examples.entry(error.clone()).or_insert_with(example);
                 error

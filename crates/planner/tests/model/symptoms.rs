@@ -140,7 +140,9 @@ impl Symptom {
     pub(crate) fn show_volume(&self, volume: &mut MemberVolume, since: Timestamp) {
         // The first two are set in the world, because the operator's steps change them.
         let MemberVolume { terminating: _, holds: _, node_away, is_closed } = volume;
-        *node_away = self.volume_away.then_some(since);
+        let nodes =
+            if self.node == NodeState::Gone { NodeState::Gone } else { NodeState::Away(since) };
+        *node_away = self.volume_away.then_some(nodes);
         *is_closed = self.volume_closed;
     }
 
@@ -179,26 +181,23 @@ impl Symptom {
         is_starting && self.has_working_node() && !self.flips_mark
     }
 
-    /// Whether a voter may be removed before its successor has a place, because its data is lost or out of reach.
+    /// Whether a voter with a volume may be removed whatever else is true: its data is lost or outvoted, it never ran, or
+    /// its volume cannot leave a node that is gone.
     pub(crate) fn is_known_loss(&self) -> bool {
         let by_state = match &self.state {
-            Some(
-                PodState::DataLost
-                | PodState::RestoreRefused(_)
-                | PodState::Corrupt
-                | PodState::CrashLooping(_)
-                | PodState::Failed(_),
-            ) => true,
-            Some(PodState::Pending(_)) => self.volume_away,
+            Some(PodState::DataLost | PodState::RestoreRefused(_) | PodState::Corrupt) => true,
+            Some(PodState::Pending(_)) => self.volume_away && self.node == NodeState::Gone,
             None
             | Some(
                 PodState::Outdated
                 | PodState::Gated
                 | PodState::Running { .. }
                 | PodState::AuthRequired { .. }
-                | PodState::Unlabelled,
+                | PodState::Unlabelled
+                | PodState::CrashLooping(_)
+                | PodState::Failed(_),
             ) => false,
         };
-        by_state || !self.has_working_node() || self.unstarted
+        by_state || self.unstarted || self.volume_terminating
     }
 }

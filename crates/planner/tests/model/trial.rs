@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use planner::{
-    Alarm, AlarmKind, Circumstances, Healing, Membership, Observed, Outage, Phase, PodData,
-    PodState, Prospect, Step, Unschedulable,
+    Alarm, AlarmKind, Circumstances, Clock, Healing, InTheWay, Membership, Observed, Phase,
+    PodData, PodState, Prospect, Step, Unschedulable,
 };
 
-use crate::action::Action;
+use crate::action::{Action, Unanswered};
 use crate::convergence::{STAGES, end_released_pods, finish_reconcile, other_work};
 use crate::symptoms::Symptom;
 use crate::view::{REPLACE_AFTER, View, now};
@@ -18,6 +18,13 @@ use crate::world::{Stage, Trouble, World, is_unmanaged};
 /// How long the operator remembers that Kubernetes has refused a pod.
 const REFUSAL_TIME: SignedDuration = SignedDuration::from_mins(1);
 
+/// The longest time between two reconciles of an operator that runs.
+const RECONCILE_INTERVAL: SignedDuration = SignedDuration::from_mins(1);
+/// An operator that is absent misses every deadline.
+const ABSENCE: SignedDuration = SignedDuration::from_hours(1);
+/// A disturbance comes in every fourth round, until this many have passed.
+const DISTURBED_ROUNDS: usize = 80;
+
 /// One member gets stuck in a cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
@@ -26,6 +33,17 @@ pub(crate) struct Case {
     pub(crate) lasting: Lasting,
     pub(crate) room: Room,
     pub(crate) data: Data,
+    pub(crate) disturbance: Disturbance,
+}
+
+/// What else happens again and again while the member is stuck.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disturbance {
+    None,
+    /// The operator is absent for a long time, and then continues from the status.
+    OperatorAbsent,
+    /// Another voter does not answer for a moment, which may cost the quorum.
+    SecondMemberFlaps,
 }
 
 /// What the symptom outlasts.
@@ -54,6 +72,14 @@ pub(crate) enum Room {
     NoNode,
     /// Kubernetes refuses its pod.
     Refused,
+    /// A quota has room for `spec.size` members. The user answers a question, or never does.
+    TightQuota {
+        answers: bool,
+    },
+    /// There are `spec.size` volumes.
+    FewVolumes {
+        answers: bool,
+    },
 }
 
 /// What is known about the stuck member's data.
@@ -78,16 +104,28 @@ pub(crate) struct Trial<'a> {
     pub(crate) affected: BTreeSet<u32>,
     /// The number of the first pod that is created in this trial.
     pub(crate) first_new: u32,
-    healing: Healing,
+    /// How long the first stuck member has been so while an operator watched a quorum.
+    pub(crate) watched: SignedDuration,
+    /// Whether the last plan had a question.
+    pub(crate) is_asked: bool,
+    /// The last plan's message.
+    pub(crate) message: String,
+    pub(crate) healing: Healing,
+    clock: Clock,
+    rounds: usize,
+    /// What the last reconcile saw, with the pods that had a node.
+    seen: (Observed, BTreeSet<u32>),
     /// Since when each pod has had no node.
     unscheduled: BTreeMap<u32, Timestamp>,
-    refused_at: Option<Timestamp>,
+    /// When a pod was refused, and in place of which member it would have fit.
+    refused: Option<(Timestamp, Option<u32>)>,
 }
 
 impl<'a> Trial<'a> {
     pub(crate) fn new(start: &World, case: &'a Case) -> Self {
         let healing = Healing {
-            quorum_since: Some(now()),
+            in_the_way: BTreeMap::new(),
+            volume_given_up: None,
             outages: BTreeMap::new(),
             failed_joins: BTreeSet::new(),
             foreign_data: (case.data == Data::Foreign).then_some(case.number).into_iter().collect(),
@@ -101,9 +139,15 @@ impl<'a> Trial<'a> {
             stuck: BTreeMap::new(),
             affected: BTreeSet::new(),
             first_new: start.status.next_number,
+            watched: SignedDuration::ZERO,
+            is_asked: false,
+            message: String::new(),
             healing,
+            clock: Clock::default(),
+            rounds: 0,
+            seen: Default::default(),
             unscheduled: BTreeMap::new(),
-            refused_at: None,
+            refused: None,
         };
         trial.get_stuck(case.number);
         trial
@@ -125,6 +169,52 @@ impl<'a> Trial<'a> {
         let is_at_rest = self.reconcile()?;
         end_released_pods(&mut self.world);
         Ok(is_at_rest)
+    }
+
+    /// Lets this time pass before the next round. An operator that runs sees the same meanwhile.
+    pub(crate) fn wait(&mut self, mut time: SignedDuration) {
+        self.rounds += 1;
+        if self.is_disturbed_by(Disturbance::OperatorAbsent) {
+            self.clock = Clock::resume(self.clock.downtimes().clone());
+            self.now += ABSENCE;
+            return;
+        }
+        let (observed, scheduled) = &self.seen;
+        let voters = observed.trusted_membership().into_iter().flat_map(|it| &it.members);
+        let voters: Vec<_> = voters.filter(|member| !member.learner).collect();
+        let serving = voters.iter().filter(|voter| voter.healthy || voter.number.is_none());
+        if serving.count() >= planner::quorum(voters.len()) {
+            self.watched += time;
+        }
+        while time.is_positive() {
+            self.now += time.min(RECONCILE_INTERVAL);
+            time -= RECONCILE_INTERVAL;
+            self.clock.advance(observed, scheduled, false, self.now);
+        }
+    }
+
+    /// Whether the disturbance has rounds to come.
+    pub(crate) fn is_disturbed(&self) -> bool {
+        self.case.disturbance != Disturbance::None && self.rounds < DISTURBED_ROUNDS
+    }
+
+    fn is_disturbed_by(&self, disturbance: Disturbance) -> bool {
+        self.is_disturbed() && self.case.disturbance == disturbance && self.rounds % 4 == 1
+    }
+
+    /// The voter that does not answer in this round.
+    pub(crate) fn flapping(&self) -> Option<u32> {
+        let home =
+            self.world.home().filter(|_| self.is_disturbed_by(Disturbance::SecondMemberFlaps))?;
+        let mut voters = home.voters().map(|voter| voter.number);
+        voters.find(|number| !self.affected.contains(number) && !is_unmanaged(*number))
+    }
+
+    /// How many members have a pod or a volume.
+    pub(crate) fn used_room(&self) -> usize {
+        let World { pods, volumes, .. } = &self.world;
+        let used: BTreeSet<_> = pods.keys().chain(volumes.keys()).collect();
+        used.into_iter().filter(|number| !is_unmanaged(**number)).count()
     }
 
     pub(crate) fn prospects(&mut self) -> Vec<Prospect> {
@@ -192,7 +282,11 @@ impl<'a> Trial<'a> {
     }
 
     fn finds_no_node(&self, number: u32) -> bool {
-        self.case.room == Room::NoNode && number >= self.first_new
+        let is_pending =
+            self.world.pods.get(&number).is_some_and(|pod| pod.stage == Stage::Pending);
+        let lacks_volume = matches!(self.case.room, Room::FewVolumes { .. })
+            && self.world.volumes.range(..=number).count() > self.world.spec.size;
+        (self.case.room == Room::NoNode || lacks_volume && is_pending) && number >= self.first_new
     }
 
     /// Whether this pod, which has a node, gets stuck now.
@@ -217,8 +311,28 @@ impl<'a> Trial<'a> {
         if plan.phase == Phase::Running {
             self.healing.failed_joins.clear();
         }
-        if plan.step.take_if(|step| self.is_refused(step)).is_some() {
-            self.refused_at = self.refused_at.or(Some(self.now));
+        if let Some(step) = plan.step.take_if(|step| self.is_refused(step)) {
+            let fits_without = match (step, self.case.room) {
+                (
+                    Step::CreatePod { data: PodData::Members { instead_of, .. }, .. },
+                    Room::TightQuota { .. },
+                ) => instead_of.filter(|_| self.used_room() == self.world.spec.size),
+                _ => None,
+            };
+            // The operator decides again at once, which a round that is minutes later would not show.
+            if self.refused.is_none() {
+                self.refused = Some((self.now, fits_without));
+                return self.reconcile();
+            }
+        }
+        self.is_asked = plan.question.is_some();
+        self.message.clone_from(&plan.message);
+        if let (
+            Some(asked),
+            Room::TightQuota { answers: true } | Room::FewVolumes { answers: true },
+        ) = (&plan.question, self.case.room)
+        {
+            self.healing.volume_given_up = desired.cluster.number(&asked.approval);
         }
         if let Some(step) = &plan.step {
             self.check_step(step)?;
@@ -234,6 +348,9 @@ impl<'a> Trial<'a> {
         match step {
             Step::CreatePod { number, data: PodData::Volume { .. } } => {
                 self.case.lasting == Lasting::Refused && *number == self.case.number
+            }
+            Step::CreatePod { .. } if matches!(self.case.room, Room::TightQuota { .. }) => {
+                self.used_room() >= self.world.spec.size
             }
             Step::CreatePod { .. } => self.case.room == Room::Refused,
             _ => false,
@@ -270,7 +387,8 @@ impl<'a> Trial<'a> {
     /// The etcd cluster that answers, and the planner's input.
     fn observe(&mut self, view: &View) -> (Option<u32>, Observed, Circumstances) {
         let from = self.world.answers(view).first().copied().flatten();
-        let mut observed = view.observed(&self.world, from, None);
+        let mut observed =
+            view.observed(&self.world, from, self.flapping().map(Unanswered::Member));
         self.show_symptoms(&mut observed);
         self.show_data(&mut observed);
         self.show_room(&mut observed);
@@ -310,9 +428,11 @@ impl<'a> Trial<'a> {
     }
 
     fn show_room(&mut self, observed: &mut Observed) {
-        self.refused_at.take_if(|at| self.now.duration_since(*at) >= REFUSAL_TIME);
-        observed.pod_refusal =
-            self.refused_at.map(|_| planner::PodRefusal::of_pod("exceeded quota"));
+        self.refused.take_if(|(at, _)| self.now.duration_since(*at) >= REFUSAL_TIME);
+        observed.pod_refusal = self.refused.map(|(_, fits_without)| planner::PodRefusal {
+            fits_without,
+            ..planner::PodRefusal::of_pod("exceeded quota")
+        });
         let mut unscheduled = BTreeMap::new();
         for (&number, revision) in &mut observed.revisions {
             let since = self.unscheduled.get(&number).copied().unwrap_or(self.now);
@@ -328,23 +448,21 @@ impl<'a> Trial<'a> {
         self.unscheduled = unscheduled;
     }
 
-    /// Keeps `outages` as the operator does: the members that are not healthy, and the other pods that have a node.
+    /// Reads the clock, and finds what is in a successor's way, as the operator does.
     fn note_outages(&mut self, observed: &Observed) {
-        let members = observed.trusted_membership().into_iter().flat_map(|it| &it.members);
-        let down = members.filter(|member| !member.healthy).filter_map(|member| member.number);
-        let scheduled = observed.pods.keys().copied().filter(|number| {
-            !self.is_member(*number) && self.world.pods[number].stage != Stage::Pending
-        });
-        let symptom = &self.case.symptom;
-        let outage = |number| {
-            let earlier = self.healing.outages.get(&number);
-            let started = self.stuck.get(&number).copied().filter(|_| symptom.is_running());
-            Outage {
-                since: earlier.map_or(self.now, |outage| outage.since),
-                running_since: earlier.and_then(|outage| outage.running_since).or(started),
-                is_replicated: self.stuck.contains_key(&number) && symptom.replicated,
-            }
+        let has_node = |number: &u32| self.world.pods[number].stage != Stage::Pending;
+        let scheduled = observed.pods.keys().copied().filter(has_node).collect();
+        self.clock.advance(observed, &scheduled, false, self.now);
+        self.seen = (observed.clone(), scheduled);
+        let is_replicated =
+            |number| self.stuck.contains_key(&number) && self.case.symptom.replicated;
+        self.healing.outages = self.clock.outages(is_replicated, self.now);
+        let held = match self.case.room {
+            Room::FreedNode => Some(InTheWay::Pod),
+            Room::FewVolumes { .. } => Some(InTheWay::Volume),
+            Room::SpareNode | Room::NoNode | Room::Refused | Room::TightQuota { .. } => None,
         };
-        self.healing.outages = down.chain(scheduled).map(|it| (it, outage(it))).collect();
+        let down = self.healing.outages.keys();
+        self.healing.in_the_way = down.filter_map(|number| Some((*number, held?))).collect();
     }
 }

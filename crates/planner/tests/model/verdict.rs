@@ -48,16 +48,22 @@ impl Trial<'_> {
             if (&self.world.status, &self.world.etcd) != (&before.0, &before.1) {
                 progress = self.now;
             }
+            self.check_clock()?;
+            if self.is_disturbed() {
+                self.wait(TICK);
+                progress = self.now;
+                continue;
+            }
             let waited = self.now.duration_since(progress);
             if waited > PATIENCE {
                 return self.judge_exceptions();
             }
-            self.now += TICK.max(waited / 4);
+            self.wait(TICK.max(waited / 4));
         }
         Err("the cluster never comes to rest".into())
     }
 
-    /// Checks that a voter whose data may be sound gets its time, and keeps its volume until its successor has a node.
+    /// Checks that a voter whose data may be sound gets its time, and keeps its volume until its successor can run.
     pub(crate) fn check_step(&self, step: &Step) -> Result<(), String> {
         let case = self.case;
         if let Step::DeletePod { number } | Step::DeleteVolume { number } = *step
@@ -75,15 +81,48 @@ impl Trial<'_> {
         if !is_needed || !self.world.is_on_volume(number) || number == case.number && is_lost {
             return Ok(());
         }
-        let mut new = self.world.pods.iter().filter(|(number, _)| !self.is_member(**number));
+        let symptom = &case.symptom;
+        let is_unharmed = |number: &u32| {
+            let is_gated = symptom.state == Some(PodState::Gated) && !symptom.unpublished;
+            !self.stuck.contains_key(number) || is_gated && symptom.has_working_node()
+        };
+        let mut new =
+            self.world.pods.iter().filter(|(it, _)| !self.is_member(**it) && is_unharmed(it));
+        let can_run = new.any(|(_, pod)| pod.stage != Stage::Pending && !pod.terminating);
         if is_alive(&self.world.pods, number) {
             Err("a healthy voter with a volume is removed".into())
-        } else if self.now.duration_since(now()) < REPLACE_AFTER {
+        } else if case.data != Data::Sound
+            || self.world.pods.contains_key(&number)
+                && self.stuck.contains_key(&number)
+                && symptom.takes_part()
+        {
+            Err("a voter is removed although an exception applies".into())
+        } else if self.watched < REPLACE_AFTER {
             Err("a voter is removed before its deadline".into())
-        } else if !new.any(|(_, pod)| pod.stage != Stage::Pending && !pod.terminating) {
-            Err("a volume is given up although no successor has a node".into())
+        } else if !can_run && self.healing.volume_given_up != Some(number) {
+            Err("a volume is given up although no successor can run".into())
         } else {
             Ok(())
+        }
+    }
+
+    /// Checks that no disturbance takes back time that was counted. A reading after a moment without a quorum counts
+    /// nothing, so the clock may be slower than the truth by a third.
+    fn check_clock(&self) -> Result<(), String> {
+        let number = self.case.number;
+        let votes =
+            self.world.home().is_some_and(|home| home.voters().any(|it| it.number == number));
+        let has_always_been_down =
+            self.stuck.get(&number) == Some(&now()) && !self.case.symptom.answers;
+        let counted = self.healing.outages.get(&number).map(|it| self.now.duration_since(it.since));
+        match counted.filter(|_| votes && has_always_been_down) {
+            Some(counted) if counted > self.watched => {
+                Err("the clock counts time that nobody watched".into())
+            }
+            Some(counted) if counted + TICK < self.watched * 2 / 3 => {
+                Err("the clock loses time".into())
+            }
+            _ => Ok(()),
         }
     }
 
@@ -138,10 +177,13 @@ impl Trial<'_> {
             if let Some(first) = exceptions.first() {
                 return match exceptions.iter().find(|exception| !self.justifies(**exception)) {
                     Some(wrong) => Err(format!("{wrong:?} is named without a reason")),
+                    None if *first == Exception::OwnVolume && !self.is_asked => {
+                        Err("only the user can decide, and there is no question".into())
+                    }
                     None => Ok(Verdict::Kept(*first)),
                 };
             }
-            self.now += TICK;
+            self.wait(TICK);
             self.round()?;
         }
         Err("the cluster does not reach its spec, and no exception is named".into())
@@ -169,6 +211,13 @@ impl Trial<'_> {
                 Data::Foreign => true,
             },
             Exception::NoPlace => self.has_no_place(),
+            Exception::OwnVolume => {
+                let is_ignored = matches!(
+                    self.case.room,
+                    Room::TightQuota { answers: false } | Room::FewVolumes { answers: false }
+                );
+                is_ignored && self.world.spec.has_volumes()
+            }
             Exception::Unmanaged => {
                 self.world.home().is_some_and(|home| home.numbers().into_iter().any(is_unmanaged))
             }
@@ -180,6 +229,7 @@ impl Trial<'_> {
             Room::SpareNode => false,
             Room::FreedNode => !self.world.has_free_node() && self.stays_for_ever(),
             Room::NoNode | Room::Refused => true,
+            Room::TightQuota { .. } | Room::FewVolumes { .. } => self.stays_for_ever(),
         };
         let votes = |number: u32| {
             self.world.home().is_some_and(|home| home.voters().any(|it| it.number == number))

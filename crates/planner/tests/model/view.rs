@@ -6,10 +6,10 @@ use jiff::{SignedDuration, Timestamp};
 use planner::names::ClusterName;
 use planner::{
     Archive, AutoCompaction, BackupRef, Circumstances, DataPosition, DatabaseState, Desired, Image,
-    InPlace, InPlaceRestore, Member, MemberRevision, MemberVolume, Members, Membership, NodeState,
-    Observed, OldMembers, OrderState, Outage, PodRole, PodState, Preflight, QuorumLossPolicy,
-    Record, RecordedMember, RestoreSource, RunningCluster, Sharing, Unschedulable,
-    UnusableCertificates,
+    InPlace, InPlaceRestore, InTheWay, Member, MemberRevision, MemberVolume, Members, Membership,
+    NodeState, Observed, OldMembers, OrderState, Outage, PodRole, PodState, Preflight,
+    QuorumLossPolicy, Record, RecordedMember, RestoreSource, RunningCluster, Sharing,
+    Unschedulable, UnusableCertificates,
 };
 
 use crate::action::Unanswered;
@@ -105,8 +105,30 @@ impl View {
             modes: self.modes(),
             ..Circumstances::default()
         };
-        let outage = Outage { since: long_ago(), running_since: None, is_replicated: false };
-        all.healing.outages.extend(self.stuck.map(|number| (number, outage)));
+        let outage = Outage {
+            since: long_ago(),
+            running_since: None,
+            moving_since: None,
+            is_replicated: false,
+        };
+        let is_overdue = |number: &u32| {
+            let pod = self.pods.get(number);
+            let node = pod.map(|pod| pod.node).or_else(|| self.still_running.get(number).copied());
+            self.stuck == Some(*number)
+                || node == Some(Node::Away { long: true })
+                || pod.is_some_and(|pod| pod.stage == Stage::Crashing)
+        };
+        for number in self
+            .pods
+            .keys()
+            .chain(self.still_running.keys())
+            .chain(&self.stuck)
+            .copied()
+            .filter(is_overdue)
+        {
+            all.healing.outages.insert(number, outage);
+            all.healing.in_the_way.insert(number, InTheWay::Pod);
+        }
         all.healing.moves_by_replacement = self.moving.is_some();
         if self.trouble == Some(Trouble::Certificates) {
             all.certificates = Some(UnusableCertificates::OfMembers("they have expired".into()));

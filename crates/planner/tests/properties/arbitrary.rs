@@ -114,7 +114,8 @@ pub(crate) fn contradictory() -> BoxedStrategy<Input> {
 /// The volumes of members; none in most cases.
 pub(crate) fn volumes() -> impl Strategy<Value = BTreeMap<u32, MemberVolume>> {
     let holds = option::weighted(0.7, 100..102u64);
-    let volume = (prop::bool::weighted(0.2), holds, option::of(time())).prop_map(
+    let nodes = prop_oneof![time().prop_map(NodeState::Away), Just(NodeState::Gone)];
+    let volume = (prop::bool::weighted(0.2), holds, option::of(nodes)).prop_map(
         |(terminating, holds, node_away)| MemberVolume {
             terminating,
             holds,

@@ -2,8 +2,8 @@
 
 use jiff::{SignedDuration, Timestamp};
 use planner::{
-    Healing, Image, Member, MemberPod, MemberRevision, MemberVolume, Membership, NodeState, Outage,
-    PodRole, PodState, Step, Unschedulable,
+    Healing, Image, InTheWay, Member, MemberPod, MemberRevision, MemberVolume, Membership,
+    NodeState, Outage, PodRole, PodState, Step, Unschedulable,
 };
 use proptest::collection::{btree_map, btree_set};
 use proptest::option;
@@ -22,17 +22,32 @@ pub(crate) const RULES: &[Rule] = rules![
 
 /// Any outages, also of members that are healthy or do not exist.
 pub(crate) fn healing() -> impl Strategy<Value = Healing> {
-    let outage = (ago(3_000), option::of(ago(3_000)), prop::bool::weighted(0.2)).prop_map(
-        |(since, running_since, is_replicated)| Outage { since, running_since, is_replicated },
+    let time = || option::weighted(0.3, ago(3_000));
+    let outage = (ago(3_000), time(), time(), prop::bool::weighted(0.2)).prop_map(
+        |(since, running_since, moving_since, is_replicated)| Outage {
+            since,
+            running_since,
+            moving_since,
+            is_replicated,
+        },
     );
     let numbers = |most| btree_set(0..9u32, 0..=most);
     let outages = btree_map(0..9u32, outage, 0..8);
-    (option::of(ago(3_000)), outages, numbers(3), numbers(1), any::<bool>()).prop_map(
-        |(quorum_since, outages, failed_joins, foreign_data, moves_by_replacement)| Healing {
-            quorum_since,
+    let held = btree_map(0..9u32, prop_oneof![Just(InTheWay::Pod), Just(InTheWay::Volume)], 0..6);
+    (outages, numbers(3), numbers(1), held, option::of(0..9u32), any::<bool>()).prop_map(
+        |(
             outages,
             failed_joins,
             foreign_data,
+            in_the_way,
+            volume_given_up,
+            moves_by_replacement,
+        )| Healing {
+            outages,
+            failed_joins,
+            foreign_data,
+            in_the_way,
+            volume_given_up,
             moves_by_replacement,
         },
     )
@@ -100,14 +115,13 @@ impl Input {
         let mut members = self.members().into_iter().flat_map(|members| &members.members);
         let is_down = members.any(|it: &Member| it.number == Some(number) && !it.healthy);
         let Some(outage) = self.healing.outages.get(&number) else { return false };
-        let since = self.healing.quorum_since.map_or(outage.since, |it| it.max(outage.since));
-        let start = outage.running_since.map_or(since, |it| it.max(since));
+        let (since, start) = (outage.since, outage.running_since.unwrap_or(outage.since));
         let may_replay = self.now.duration_since(start) < SignedDuration::from_mins(15);
-        let state = self.observed.pods.get(&number).map(|pod| &pod.state);
-        let runs = matches!(state, Some(PodState::Running { .. }));
+        let pod = self.observed.pods.get(&number);
+        let running = pod.filter(|pod| matches!(pod.state, PodState::Running { .. }));
         is_down
             && self.now.duration_since(since) >= self.desired.replace_after
-            && !(runs && (may_replay || outage.is_replicated))
+            && !running.is_some_and(|pod| may_replay && pod.node.works() || outage.is_replicated)
     }
 }
 
@@ -117,13 +131,10 @@ fn a_voter_whose_data_may_be_sound_keeps_its_volume_until_its_successor_has_star
     let Some(Step::RemoveMember { id, number }) = input.step() else { return Ok(()) };
     let leaving = input.member(id).expect("a member is removed");
     let volume = input.observed.volumes.get(&number);
-    let has_volume = volume.is_some_and(|it| !it.terminating && it.node_away.is_none());
-    let may_be_sound = input.pod_of(leaving).is_some_and(|pod| {
-        matches!(pod.node, NodeState::Ready | NodeState::Unknown)
-            && matches!(
-                pod.state,
-                PodState::Pending(_) | PodState::Gated | PodState::Running { .. }
-            )
+    let has_volume =
+        volume.is_some_and(|it| !it.terminating && it.node_away != Some(NodeState::Gone));
+    let may_be_sound = input.pod_of(leaving).is_none_or(|pod| {
+        !matches!(pod.state, PodState::DataLost | PodState::RestoreRefused(_) | PodState::Corrupt)
     });
     let is_needed = !leaving.learner && input.numbers().len() <= input.desired.size;
     let has_no_alarm = input.observed.space.alarms.is_empty();
@@ -136,7 +147,9 @@ fn a_voter_whose_data_may_be_sound_keeps_its_volume_until_its_successor_has_star
     {
         prop_assert!(input.is_overdue(number));
         let mut new = input.observed.pods.iter().filter(|(it, _)| !input.numbers().contains(it));
-        prop_assert!(new.any(|(_, pod)| pod.state == PodState::Gated && !pod.terminating));
+        let can_run = new.any(|(_, pod)| pod.state == PodState::Gated && !pod.terminating);
+        prop_assert!(can_run || input.healing.volume_given_up == Some(number));
+        prop_assert!(!input.observed.space.is_disputed);
     }
     Ok(())
 }

@@ -5,10 +5,14 @@
 
 use api::sidecar_protocol::corruption::NamedMember;
 use etcd::{MemberClient, MemberId, MemberList, MemberStatus};
+use planner::{NodeState, Outage};
 
 use crate::apply::end_members;
 use crate::apply::step::StepRunner;
+use crate::clock;
 use crate::error::Error;
+use crate::observe::state::ClusterState;
+use crate::record::replacements;
 use crate::status::outcome::StepOutcome;
 
 impl StepRunner<'_> {
@@ -36,12 +40,20 @@ impl StepRunner<'_> {
         number: u32,
     ) -> Result<StepOutcome, Error> {
         Box::pin(self.try_successor(number)).await?;
-        let mut members = self.current.members().into_iter().flat_map(|it| &it.members);
+        let current = self.current;
+        let mut members = current.members().into_iter().flat_map(|it| &it.members);
         if members.any(|member| member.id == id && member.learner && !member.healthy) {
             self.record_failed_join(number).await?;
         }
         let alarm = planner::Alarm { member: id, kind: planner::AlarmKind::Corrupt };
-        if self.current.observed.space.alarms.contains(&alarm) {
+        let is_corrupt = current.observed.space.alarms.contains(&alarm);
+        if is_corrupt || self.has_failed(number) {
+            let (member, node) =
+                (current.name.member(number), current.last_node(number).map(str::to_owned));
+            self.update_status(|status| replacements::add(status, member, node, clock::now()))
+                .await?;
+        }
+        if is_corrupt {
             self.note_corrupt(NamedMember::new(id, &self.cluster.name.member(number))).await?;
         }
         let outcome = self.remove_from_etcd("removing a member", MemberId(id)).await?;
@@ -50,6 +62,26 @@ impl StepRunner<'_> {
             end_members::end(self.current, number).await;
         }
         Ok(outcome)
+    }
+
+    /// Whether this member is replaced because it is down, or because its pod or its node is deleted. A drain, a smaller
+    /// size and an upgrade are no failures, and nor is a new member whose pod has gone out of date.
+    fn has_failed(&self, number: u32) -> bool {
+        let ClusterState { observed, healing, drained, .. } = self.current;
+        let all = || self.current.members().into_iter().flat_map(|it| &it.members);
+        let pod = observed.pods.get(&number);
+        let outage = healing.outages.get(&number);
+        let is_overdue = |it: &Outage| {
+            clock::now().duration_since(it.since) >= self.cluster.desired.replace_after
+        };
+        let has_run = all().any(|member| member.number == Some(number) && member.started);
+        let is_down = outage.is_some_and(|outage| has_run || is_overdue(outage));
+        let is_surplus =
+            all().filter(|member| member.number.is_some()).count() > self.cluster.desired.size;
+        let is_upgraded =
+            observed.record.rollout.as_ref().is_some_and(|it| it.replaced.contains(&number));
+        let is_ended = pod.is_some_and(|pod| pod.shutting_down || pod.node == NodeState::Gone);
+        (is_ended || is_down && !is_surplus) && !is_upgraded && !drained.contains(&number)
     }
 
     /// The operator touches neither the process nor the data of an old member.

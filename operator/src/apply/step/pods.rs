@@ -6,7 +6,7 @@ use api::init_protocol::pre_stop::OPERATOR_GRACE;
 use api::names::{annotations, ports};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use planner::{Image, MemberPod, PodState};
+use planner::{Image, MemberPod, PodRefusal};
 use serde_json::json;
 
 use crate::apply::create_pod::create;
@@ -57,7 +57,15 @@ impl StepRunner<'_> {
             self.annotate_node(old).await?;
         }
         match begun {
-            Err(error) if leaving.is_some() && is_unacceptable(&error) => Ok(refused(&error)),
+            Err(error) if leaving.is_some() && is_unacceptable(&error) => {
+                let down = leaving.filter(|old| self.current.healing.outages.contains_key(old));
+                let fits = match down.filter(|_| is_exceeded(&error)) {
+                    Some(old) => self.try_in_place_of(old, number).await.is_ok(),
+                    None => false,
+                };
+                let fits_without = down.filter(|_| fits);
+                Ok(StepOutcome::Refused(PodRefusal { fits_without, ..refusal(&error) }))
+            }
             begun => self.unless_last_good_template(begun),
         }
     }
@@ -68,7 +76,7 @@ impl StepRunner<'_> {
         let is_down = leaving.is_some_and(|old| healing.outages.contains_key(&old));
         let is_moving = leaving.is_some() && leaving == observed.sharing.moves && !is_down;
         let mut limits = if is_moving { move_limits.clone() } else { NodeLimits::default() };
-        limits.waits_for_leaving = is_down;
+        limits.is_leaving_down = is_down;
         let failed = failed_joins::read(cluster).iter();
         limits.avoided_nodes = failed.filter_map(|it| it.node.clone()).collect();
         limits
@@ -84,8 +92,7 @@ impl StepRunner<'_> {
     /// Whether this pod has had its time to become a member.
     fn has_not_started_in_time(&self, number: u32) -> bool {
         let pod = self.current.observed.pods.get(&number);
-        let is_ready = |pod: &MemberPod| pod.published && pod.state == PodState::Gated;
-        let has_failed = |pod: &MemberPod| !pod.marked && !is_ready(pod);
+        let has_failed = |pod: &MemberPod| !pod.marked && !pod.is_ready_to_join();
         let waited = self.current.healing.outages.get(&number);
         let waited = waited.map(|outage| clock::now().duration_since(outage.since));
         pod.is_some_and(has_failed)
@@ -144,10 +151,15 @@ impl StepRunner<'_> {
         if !is_healthy || rollout.is_none_or(|it| !it.replaced.contains(&number)) {
             return Ok(());
         }
-        let dry_run = self.dry_run(observed.next_number().unwrap_or(number));
-        let pod = self.current.pods.get(&number).map(Arc::as_ref);
+        self.try_in_place_of(number, observed.next_number().unwrap_or(number)).await
+    }
+
+    /// Tries a new member, as if the pod and the PVC of the old one were gone.
+    async fn try_in_place_of(&self, old: u32, new: u32) -> Result<(), Error> {
+        let dry_run = self.dry_run(new);
+        let pod = self.current.pods.get(&old).map(Arc::as_ref);
         dry_run.pod(&dry_run.joining(), pod.as_slice(), 1).await?;
-        let claim = self.current.claims.get(&number).map(Arc::as_ref);
+        let claim = self.current.claims.get(&old).map(Arc::as_ref);
         dry_run.claim(claim.as_slice(), 1).await.map(drop)
     }
 
@@ -315,6 +327,10 @@ impl StepRunner<'_> {
 }
 
 fn refused(error: &Error) -> StepOutcome {
+    StepOutcome::Refused(refusal(error))
+}
+
+fn refusal(error: &Error) -> PodRefusal {
     let is_claim = matches!(error, Error::Kubernetes { what: CREATING_A_CLAIM, .. });
-    StepOutcome::Refused(planner::PodRefusal { message: message(error), is_claim })
+    PodRefusal { is_claim, ..PodRefusal::of_pod(message(error)) }
 }

@@ -12,7 +12,7 @@ use crate::apply::end_members;
 use crate::apply::step::StepRunner;
 use crate::clock;
 use crate::error::Error;
-use crate::k8s::containers::{ETCD_CONTAINER, RESTORE_CONTAINER, never_ran};
+use crate::k8s::containers::{ETCD_CONTAINER, PULL_CONTAINER, RESTORE_CONTAINER, never_ran};
 use crate::observe::pod_image::{desired_image, image_change};
 use crate::record::rollout;
 use crate::status::outcome::StepOutcome;
@@ -145,9 +145,9 @@ fn runs(container: &ContainerStatus) -> bool {
     container.state.as_ref().is_some_and(|state| state.running.is_some())
 }
 
-/// What a restored first member was made with must be there when its node starts again.
+/// The init containers with etcd's image run again after a reboot, when the node may no longer have the old image.
 fn init_containers(pod: &Pod, reference: &str) -> Vec<Value> {
     let all = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
-    let restore = all.filter(|container| container.name == RESTORE_CONTAINER);
-    restore.map(|container| json!({"name": container.name, "image": reference})).collect()
+    let of_etcd = all.filter(|it| [RESTORE_CONTAINER, PULL_CONTAINER].contains(&&*it.name));
+    of_etcd.map(|container| json!({"name": container.name, "image": reference})).collect()
 }

@@ -59,6 +59,8 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
         preflight: planner::Preflight::default(),
         healing: planner::Healing::default(),
         replication: std::collections::BTreeMap::new(),
+        downtimes: Vec::new(),
+        drained: [].into(),
         move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::default(),
     }

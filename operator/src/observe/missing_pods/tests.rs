@@ -142,6 +142,8 @@ fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
         preflight: planner::Preflight::default(),
         healing: planner::Healing::default(),
         replication: BTreeMap::new(),
+        downtimes: Vec::new(),
+        drained: [].into(),
         move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::new(Certificates {
             connections: Some(EtcdConnections::default()),

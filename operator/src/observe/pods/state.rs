@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition};
 use planner::PodState;
 
 use crate::k8s::containers::{
-    CRASH_LOOP, ETCD_CONTAINER, GUARD_CONTAINER, RESTORE_CONTAINER, container,
+    CRASH_LOOP, ETCD_CONTAINER, GUARD_CONTAINER, PULL_CONTAINER, RESTORE_CONTAINER, container,
 };
 use crate::observe::kubelet_message::why_waiting;
 use crate::observe::pod_image::image_change;
@@ -25,6 +25,15 @@ pub fn pod_state(pod: &Pod) -> PodState {
     }
     let guard = container(status.and_then(|s| s.init_container_statuses.as_ref()), GUARD_CONTAINER);
     let etcd = container(status.and_then(|s| s.container_statuses.as_ref()), ETCD_CONTAINER);
+    let trial = container(status.and_then(|s| s.init_container_statuses.as_ref()), PULL_CONTAINER);
+    if let Some(trial) = trial.filter(|trial| exit_code(trial) != Some(0)) {
+        let runs = trial.state.as_ref().is_some_and(|state| state.running.is_some());
+        return if runs {
+            PodState::Pending(pending(pod))
+        } else {
+            waiting_or_failing(trial, since)
+        };
+    }
     let Some(guard) = guard else { return PodState::Pending(pending(pod)) };
     if exit_code(guard) == Some(0) {
         let init = status.and_then(|status| status.init_container_statuses.as_ref());
@@ -36,7 +45,7 @@ pub fn pod_state(pod: &Pod) -> PodState {
         }
         return etcd.map_or_else(|| PodState::Pending(pending(pod)), |etcd| main(etcd, since));
     }
-    // Not a crash loop, for which the member would be replaced.
+    // Not a crash loop, whose message would hide the cause.
     if let Some(why) = foreign_data::refusal(pod) {
         return PodState::Pending(why);
     }
@@ -208,6 +217,19 @@ mod tests {
         let etcd = (waiting("ImagePullBackOff"), json!({}));
         let state = state_of("Pending", &(exited(0), json!({})), &etcd);
         assert_eq!(state, PodState::Pending("ImagePullBackOff".into()));
+    }
+
+    #[test]
+    fn a_successor_that_cannot_run_etcd_says_why() {
+        let idle = |name| container(name, &waiting("PodInitializing"), &json!({}));
+        for (trial, expected) in
+            [(waiting("ErrImagePull"), "ErrImagePull"), (exited(0), "PodInitializing")]
+        {
+            let mut pod = pod("Pending", &idle(GUARD_CONTAINER), &idle(ETCD_CONTAINER));
+            let init = pod.status.as_mut().unwrap().init_container_statuses.as_mut().unwrap();
+            init.insert(0, serde_json::from_value(container("trial", &trial, &json!({}))).unwrap());
+            assert_eq!(pod_state(&pod), PodState::Pending(expected.into()));
+        }
     }
 
     #[test]

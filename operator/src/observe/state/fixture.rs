@@ -35,6 +35,8 @@ pub fn state(spec: &Value, status: &Value) -> ClusterState {
         preflight: planner::Preflight::default(),
         healing: planner::Healing::default(),
         replication: BTreeMap::new(),
+        downtimes: Vec::new(),
+        drained: [].into(),
         move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::default(),
     }

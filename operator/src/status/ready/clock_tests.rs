@@ -103,10 +103,10 @@ impl Reconciled {
     /// Lets the planner decide, for an outage that began at minute 0.
     fn planned(mut self, is_replicated: bool, minute: i64) -> Self {
         let mut all = Circumstances::default();
-        all.healing.quorum_since = Some(at(0));
-        all.healing
-            .outages
-            .insert(SICK, Outage { since: at(0), running_since: None, is_replicated });
+        all.healing.outages.insert(
+            SICK,
+            Outage { since: at(0), running_since: None, moving_since: None, is_replicated },
+        );
         let (desired, observed) = (&self.cluster.desired, &self.current.observed);
         self.plan = plan(desired, observed, &all, at(minute));
         self.prospects = prospects(desired, observed, &all, at(minute));
@@ -140,6 +140,21 @@ fn kept_for(exception: Exception, minute: i64) -> (Reconciled, i64) {
             found.cluster.desired.replace_after = SignedDuration::ZERO;
             10
         }
+        Exception::OwnVolume => {
+            *state = PodState::CrashLooping(at(0));
+            let refusal = planner::PodRefusal::of_pod("exceeded quota: all");
+            observed.pod_refusal =
+                Some(planner::PodRefusal { fits_without: Some(SICK), ..refusal });
+            let volume = planner::MemberVolume {
+                terminating: false,
+                holds: Some(7),
+                node_away: None,
+                is_closed: false,
+            };
+            observed.volumes.insert(SICK, volume);
+            found.cluster.desired.replace_after = SignedDuration::ZERO;
+            0
+        }
         Exception::UserEdit => {
             *state = PodState::Unlabelled;
             0
@@ -158,8 +173,8 @@ fn kept_for(exception: Exception, minute: i64) -> (Reconciled, i64) {
 
 #[test]
 fn each_exception_sets_stalled_and_a_pause_does_not() {
-    use Exception::{DisputedData, NoPlace, OwnAccess, OwnChange, Unmanaged, UserEdit};
-    for exception in [OwnChange, OwnAccess, UserEdit, DisputedData, NoPlace, Unmanaged] {
+    use Exception::{DisputedData, NoPlace, OwnAccess, OwnChange, OwnVolume, Unmanaged, UserEdit};
+    for exception in [OwnChange, OwnAccess, UserEdit, DisputedData, NoPlace, OwnVolume, Unmanaged] {
         let mut operator = Operator::default();
         for minute in 0..20 {
             let (found, stalls_at) = kept_for(exception, minute);

@@ -254,7 +254,8 @@ impl Reconciled {
             Detail::PolicyForSuccessor => {
                 observed.record.rollout = Some(rollout("3.5.35"));
                 let message = format!("persistentvolumeclaims \"new\" is forbidden: {why}");
-                observed.pod_refusal = Some(planner::PodRefusal { message, is_claim: true });
+                observed.pod_refusal =
+                    Some(planner::PodRefusal { message, is_claim: true, fits_without: None });
             }
             Detail::NoPolicy => observed.archive = Archive::NoPolicy,
             Detail::Unapproved => {

@@ -14,8 +14,9 @@ pub struct RecoveryPolicy {
     /// recovery.
     pub quorum_loss: QuorumLossPolicy,
 
-    /// How long a member may be unhealthy beside a healthy quorum before it is replaced, such as 90s, 5m or 1h30m. An
-    /// etcd that runs gets at least 15 minutes. A member whose pod and data are gone is replaced at once.
+    /// How long a member may be down beside a healthy quorum before it is replaced, such as 90s, 5m or 1h30m. Outages add up
+    /// until it has been healthy for ten minutes. An etcd that runs gets at least 15 minutes. A member whose data is gone
+    /// is replaced at once.
     pub replace_after: Duration,
 }
 

@@ -112,3 +112,56 @@ pub struct FailedPods {
     /// Which member did not start, and why.
     pub message: String,
 }
+
+/// How long a member has been down while an operator was watching, a quorum served, and the Cluster was not paused.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub struct Downtime {
+    /// Its name.
+    pub member: String,
+    /// How far it has come. The time starts again with each stage.
+    pub stage: MemberStage,
+    /// The time that counts toward spec.recovery.replaceAfter.
+    pub seconds: i64,
+    /// The part since its etcd first ran in the present outage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub running_seconds: Option<i64>,
+    /// The part since its node was deleted or declared out of service in the present outage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moving_seconds: Option<i64>,
+    /// Since when it has been healthy again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub healthy_since: Option<Time>,
+    /// True if its node was drained in the present outage.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub drained: bool,
+}
+
+/// How far a member has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub enum MemberStage {
+    /// Its pod waits to join.
+    Waiting,
+    /// It has no vote yet.
+    Learner,
+    /// It votes.
+    #[default]
+    Voter,
+}
+
+/// A member that was replaced because it had failed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub struct Replacement {
+    /// Its name.
+    pub member: String,
+    /// The last node of its pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// When it was removed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+}

@@ -3,6 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
+use super::members::{Downtime, Replacement};
 use super::modes::{Defaults, MemberModes};
 use super::question::Question;
 
@@ -78,6 +79,12 @@ pub struct Records {
     /// spec changes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed_joins: Vec<FailedJoin>,
+    /// How long members have been down. Ten healthy minutes of a member remove its entry.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub downtimes: Vec<Downtime>,
+    /// The last three members that were replaced because they had failed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replacements: Vec<Replacement>,
     /// The decisions that the operator is waiting for, the most urgent first. kubectl etcd resolve shows and answers them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub questions: Vec<Question>,

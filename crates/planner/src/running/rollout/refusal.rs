@@ -31,7 +31,7 @@ pub(super) enum Refused {
 }
 
 impl Refused {
-    pub(super) fn of(PodRefusal { message, is_claim }: &PodRefusal) -> Self {
+    pub(super) fn of(PodRefusal { message, is_claim, .. }: &PodRefusal) -> Self {
         match (is_claim, has_any(message, &OVER_QUOTA)) {
             (true, true) => Self::ClaimOverQuota,
             (true, false) => Self::Claim,

@@ -1,0 +1,108 @@
+//! What a member that is down holds, if its successor cannot be scheduled without that. Pure.
+//!
+//! The phrases are those of the plugins in `pkg/scheduler/framework/plugins` of Kubernetes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use api::names::annotations::INSTEAD_OF;
+use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
+use kube::ResourceExt;
+use planner::InTheWay;
+
+use crate::observe::revisions::unschedulable;
+use crate::observe::scheduling::takes;
+use crate::observe::state::ClusterState;
+
+/// The reasons that may end when another pod leaves its node.
+const CROWDED: [&str; 4] =
+    ["anti-affinity rules", "Insufficient", "Too many pods", "topology spread constraints"];
+/// The reasons that may end when another PVC is deleted.
+const NO_VOLUME: [&str; 2] = ["didn't find available persistent volumes", "enough free storage"];
+/// With `volumeBindingMode: Immediate`, this is also the reason while a provisioner is slow or broken.
+const UNBOUND: &str = "unbound immediate PersistentVolumeClaims";
+/// On a PVC that a provisioner is asked for.
+const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
+
+/// By the number of the old member. `nodes` is empty if the operator may not read them.
+pub fn find(current: &ClusterState, nodes: &[Arc<Node>]) -> BTreeMap<u32, InTheWay> {
+    let one = |(successor, pod): (&u32, &Arc<Pod>)| {
+        let old = current.name.number(pod.annotations().get(INSTEAD_OF)?)?;
+        let pending = unschedulable(pod)?;
+        let says = |phrases: &[&str]| phrases.iter().any(|phrase| pending.why.contains(phrase));
+        // What the member holds is of no use on a node that would not take its successor.
+        let node = current.last_node(old)?;
+        let is_open = nodes.iter().any(|it| it.name_any() == node && takes(it, pod));
+        let is_static =
+            |claim: &Arc<PersistentVolumeClaim>| !claim.annotations().contains_key(PROVISIONER);
+        let lacks_volume = says(&NO_VOLUME)
+            || says(&[UNBOUND]) && current.claims.get(successor).is_some_and(is_static);
+        if lacks_volume && current.claims.contains_key(&old) {
+            return (is_open || nodes.is_empty()).then_some((old, InTheWay::Volume));
+        }
+        // If each voter's node would take the pod but for its member, the old one's does too.
+        let is_crowded = is_open && says(&CROWDED)
+            || nodes.is_empty() && pending.kept_apart_from >= current.voters();
+        is_crowded.then_some((old, InTheWay::Pod))
+    };
+    current.pods.iter().filter_map(one).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+    use crate::observe::state::fixture::state;
+
+    /// The second member is down on a node with this spec, and the scheduler says `why` about its successor.
+    fn held(node: Option<Value>, why: &str, is_provisioned: bool) -> Option<InTheWay> {
+        let mut current = state(&json!({"size": 3}), &json!({}));
+        let voter = planner::RecordedMember { voter: true, node: planner::NodeState::Ready };
+        current.observed.record.members = (0..3).map(|number| (number, voter.clone())).collect();
+        let old = json!({"spec": {"containers": [], "nodeName": "n1"}});
+        let apart =
+            json!({"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "host"}]});
+        let successor = json!({
+            "metadata": {"annotations": {INSTEAD_OF: current.name.member(1)}},
+            "spec": {"containers": [], "affinity": {"podAntiAffinity": apart}},
+            "status": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
+                "message": format!("0/3 nodes are available: {why}."), "lastTransitionTime": "2026-11-24T03:00:09Z"}]},
+        });
+        current.pods =
+            [(1, old), (3, successor)].map(|(it, pod)| (it, from_value(pod).unwrap())).into();
+        let annotations = if is_provisioned { json!({PROVISIONER: "csi.test"}) } else { json!({}) };
+        let claim = || from_value(json!({"metadata": {"annotations": annotations}})).unwrap();
+        current.claims = [(1, claim()), (3, claim())].into();
+        let ready = json!({"conditions": [{"type": "Ready", "status": "True"}]});
+        let node =
+            node.map(|spec| json!({"metadata": {"name": "n1"}, "spec": spec, "status": ready}));
+        let nodes: Vec<Arc<Node>> = node.into_iter().map(|it| from_value(it).unwrap()).collect();
+        find(&current, &nodes).get(&1).copied()
+    }
+
+    #[test]
+    fn a_member_is_in_the_way_only_on_a_node_that_would_take_its_successor() {
+        let (open, cordoned) = (|| Some(json!({})), || Some(json!({"unschedulable": true})));
+        let (pod, volume) = (Some(InTheWay::Pod), Some(InTheWay::Volume));
+        let apart = |nodes| format!("{nodes} node(s) didn't match pod anti-affinity rules");
+        let no_volume = "2 node(s) didn't find available persistent volumes to bind";
+        let unbound = "pod has unbound immediate PersistentVolumeClaims";
+        for (node, why, is_provisioned, expected) in [
+            (open(), apart(2).as_str(), true, pod),
+            (open(), "1 Insufficient memory, 2 node(s) were unschedulable", true, pod),
+            (open(), "3 node(s) had untolerated taint(s)", true, None),
+            (cordoned(), apart(3).as_str(), true, None),
+            (None, apart(3).as_str(), true, pod),
+            (None, apart(2).as_str(), true, None),
+            (open(), no_volume, false, volume),
+            (None, no_volume, false, volume),
+            (cordoned(), no_volume, false, None),
+            (open(), "3 node(s) did not have enough free storage", true, volume),
+            (open(), unbound, false, volume),
+            (open(), unbound, true, None),
+        ] {
+            assert_eq!(held(node.clone(), why, is_provisioned), expected, "{node:?} {why}");
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! `status.records.replacements`, by which the operator reports members that keep failing.
+
+use api::names::condition::{FREQUENT_REPLACEMENTS, reason};
+use api::resources::Cluster;
+use api::resources::status::{ClusterStatus, Replacement};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt;
+
+use crate::spec::SpecProblem;
+
+/// This many replacements within [`PERIOD`] need attention. Earlier ones are not kept.
+const TOO_MANY: usize = 3;
+const PERIOD: SignedDuration = SignedDuration::from_hours(24);
+
+/// Adds a member once, however often its removal is retried.
+pub fn add(status: &mut ClusterStatus, member: String, node: Option<String>, now: Timestamp) {
+    let all = &mut status.records_mut().replacements;
+    if all.iter().all(|replaced| replaced.member != member) {
+        all.push(Replacement { member, node, time: Some(Time(now)) });
+        all.drain(..all.len().saturating_sub(TOO_MANY));
+    }
+}
+
+/// The problem, if members were replaced too often.
+pub fn problem(cluster: &Cluster, now: Timestamp) -> Option<SpecProblem> {
+    let all = &cluster.status.as_ref()?.records.as_ref()?.replacements;
+    let is_recent = |replaced: &&Replacement| {
+        replaced.time.as_ref().is_some_and(|time| now.duration_since(time.0) < PERIOD)
+    };
+    let describe = |replaced: &Replacement| match &replaced.node {
+        Some(node) => format!("{} on node {node}", replaced.member),
+        None => replaced.member.clone(),
+    };
+    let recent: Vec<String> = all.iter().filter(is_recent).map(describe).collect();
+    (recent.len() >= TOO_MANY).then(|| SpecProblem {
+        condition: FREQUENT_REPLACEMENTS,
+        reason: reason::MEMBERS_KEEP_FAILING,
+        message: format!(
+            "members keep failing: {} were replaced within a day; look for the cause in `kubectl -n {} events`",
+            planner::list(&recent),
+            cluster.namespace().unwrap_or_default()
+        ),
+        blocks: false,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::observe::state::fixture::state;
+
+    #[test]
+    fn the_third_replacement_in_a_day_is_reported_until_it_is_no_longer_the_third() {
+        let at = |hour: i64| Timestamp::from_second(hour * 3600).unwrap();
+        let mut current = state(&json!({"size": 3}), &json!({}));
+        let cluster = Arc::make_mut(&mut current.cluster);
+        let mut replace = |number: u32, hour| {
+            let node = (number != 3).then(|| "n2".to_owned());
+            add(cluster.status.as_mut().unwrap(), format!("kv-{number}"), node, at(hour));
+            (problem(cluster, at(hour)), cluster.clone())
+        };
+        // A removal that is retried counts once.
+        for (number, hour) in [(0, 0), (1, 20), (1, 21), (2, 24)] {
+            assert!(replace(number, hour).0.is_none(), "{number}");
+        }
+        let (third, cluster) = replace(3, 25);
+        let third = third.unwrap();
+        assert!(third.message.contains("kv-1 on node n2, kv-2 on node n2 and kv-3 were"));
+        assert!(!third.blocks);
+        assert!(problem(&cluster, at(43)).is_some());
+        assert!(problem(&cluster, at(44)).is_none());
+    }
+}
