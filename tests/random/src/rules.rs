@@ -41,6 +41,7 @@ pub enum Rule {
     Forecast,
     Heals,
     Kept,
+    Counted,
     Bounded,
     Spread,
     Reachable,

@@ -52,6 +52,11 @@ impl Victim {
         self.folder.with_extension("lost")
     }
 
+    /// etcd refuses a gap between its WAL files.
+    fn stray_file(&self) -> PathBuf {
+        self.folder.join("data/member/wal/00000000000000ff-00000000ffffffff.wal")
+    }
+
     fn image(&self) -> Result<&str> {
         let etcd = self.pod.spec.as_ref().and_then(|spec| spec.containers.first());
         etcd.and_then(|it| it.image.as_deref()).context("the member has no image")
@@ -106,6 +111,11 @@ impl World<'_> {
                 fs::write(database, vec![0xa5_u8; 64 << 10])?;
                 self.signal(victim, ProcessFault::Kill).await
             }
+            Breakage::StrayFile => {
+                self.close_all_nodes().await?;
+                fs::write(victim.stray_file(), "")?;
+                self.signal(victim, ProcessFault::Kill).await
+            }
             Breakage::BadImage => self.set_image(victim, INVALID_IMAGE).await,
             Breakage::Finalizer => {
                 let held = json!({"metadata": {"finalizers": [FINALIZER]}});
@@ -142,7 +152,7 @@ impl World<'_> {
                 failures.any(|it| text(&it["message"]).contains(volume))
             }
             Breakage::FullNode => has_condition("PodScheduled", "reason", "Unschedulable"),
-            Breakage::DamagedData => {
+            Breakage::DamagedData | Breakage::StrayFile => {
                 let before = i64::from(restarts(&victim.pod));
                 let codes =
                     ["state", "lastState"].map(|it| etcd[it]["terminated"]["exitCode"].as_i64());
@@ -167,6 +177,8 @@ impl World<'_> {
             Breakage::LostDisk => remove(&victim.hidden_folder())?,
             Breakage::FullNode => self.open_node(victim.node).await?,
             Breakage::DamagedData => {}
+            // The nodes stay closed until the member is back, because its deadline has passed.
+            Breakage::StrayFile => remove(&victim.stray_file())?,
             // This fails if the member was replaced.
             Breakage::BadImage => drop(self.set_image(victim, victim.image()?).await),
             Breakage::Finalizer => {

@@ -50,7 +50,7 @@ const BREAKAGES: [&[Breakage]; 6] = [
     &[Breakage::DeadNode],
     &[Breakage::DamagedData],
     &[Breakage::FullNode, Breakage::Frozen],
-    &[Breakage::BadImage],
+    &[Breakage::BadImage, Breakage::StrayFile],
     &[Breakage::Finalizer],
 ];
 

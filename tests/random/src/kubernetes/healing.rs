@@ -3,10 +3,11 @@
 //! | Rule | What must hold |
 //! |---|---|
 //! | `Heals` | A member that stays broken is replaced while its fault lasts. For a pod that someone else has edited, `Stalled` also passes. The cluster then reaches its spec once the cause is gone |
-//! | `Kept` | A member whose etcd is frozen or cut off keeps its pod beyond `replaceAfter`, and is healthy again after the repair |
+//! | `Kept` | A member whose etcd is frozen or cut off, or whose successor has no place, keeps its pod beyond `replaceAfter`, and is healthy again after the repair |
+//! | `Counted` | A broken member that is replaced is recorded. With three such members, `FrequentReplacements` is true |
 //! | `Bounded` | Without a request, the operator creates at most five members during one operation |
 //!
-//! The tester writes meanwhile. The other two members must accept a write (`Clients`) and keep every one (`Exact`).
+//! The tester writes meanwhile, and kills the operator in every second case. The other two members must accept a write (`Clients`) and keep every one (`Exact`).
 //!
 //! `replaceAfter` is short only once the fault has taken effect, so the operator cannot remove the evidence for that.
 //! No run waits for the 15 minutes that a running etcd gets. A member is not broken while another fault remains.
@@ -16,10 +17,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use kube::ResourceExt;
 use serde_json::{Value, json};
-use tests::localkube::{Node, node::FAULTY};
+use tests::{
+    localkube::{Node, node::FAULTY},
+    scenario::OPERATORS,
+};
 
 use super::{
     breakage::Victim,
+    objects::items,
     plan::Breakage,
     settle::{LIMIT, NOTICE, POLL},
     view::View,
@@ -29,7 +34,7 @@ use crate::rules::Rule;
 
 /// The deadline also applies to a successor, which must be able to start on a busy machine.
 const REPLACE_AFTER: Duration = Duration::from_secs(30);
-/// How long a running etcd stays broken after the status has reported it. This exceeds `REPLACE_AFTER`.
+/// How long a member that must be kept stays broken after the status has reported it. This exceeds `REPLACE_AFTER`.
 const OUTAGE: Duration = Duration::from_secs(45);
 /// The manual's time without progress until `Stalled` is set.
 const STALLED_AFTER: Duration = Duration::from_mins(10);
@@ -57,8 +62,11 @@ impl World<'_> {
         let judged = Box::pin(self.judge_breakage(how, &victim)).await;
         let repaired = self.remove_cause(how, &victim).await;
         judged.and(repaired)?;
-        if how.keeps_etcd_running() {
+        if how.keeps_member() {
             self.await_return(how, &victim).await?;
+        }
+        if how == Breakage::StrayFile {
+            self.open_quiet_nodes().await?;
         }
         self.specify("recovery", Value::Null).await?;
         self.settle().await.map(|()| true)
@@ -80,7 +88,10 @@ impl World<'_> {
         self.judge_writing().await?;
         let deadline = format!("{}s", REPLACE_AFTER.as_secs());
         self.specify("recovery", json!({"replaceAfter": deadline})).await?;
-        if how.keeps_etcd_running() {
+        if fastrand::bool() {
+            self.kill(OPERATORS).await?;
+        }
+        if how.keeps_member() {
             self.judge_patience(how, victim).await
         } else {
             self.await_replacement(how, victim, may_stall).await
@@ -100,7 +111,7 @@ impl World<'_> {
             let view = self.look().await?;
             if view.is_current() && view.has_all_voters() {
                 self.sandbox.say("    the cluster has healed");
-                return Ok(());
+                return self.judge_count(&view, victim);
             }
             if may_stall && view.is_current() && view.is_stalled() {
                 self.sandbox.say("    the status asks for help");
@@ -111,6 +122,27 @@ impl World<'_> {
         }
         let details = format!("{} is not replaced after {limit:?}", victim.name);
         self.fail(Rule::Heals, &format!("{how:?}"), &details)
+    }
+
+    fn judge_count(&mut self, view: &View, victim: &Victim) -> Result<()> {
+        let counted = items(&view.status()["records"]["replacements"]);
+        let is_reported = view.condition("FrequentReplacements")["status"] == "True";
+        if !view.calls_healthy(&victim.name) && counted.iter().all(|it| it["member"] != victim.name)
+        {
+            return self.fail(
+                Rule::Counted,
+                "record",
+                &format!("{} is not in {counted:?}", victim.name),
+            );
+        }
+        if is_reported != (counted.len() >= 3) {
+            return self.fail(
+                Rule::Counted,
+                "condition",
+                &format!("it is {is_reported} for {counted:?}"),
+            );
+        }
+        Ok(())
     }
 
     async fn judge_patience(&mut self, how: Breakage, victim: &Victim) -> Result<()> {
@@ -126,7 +158,7 @@ impl World<'_> {
             tokio::time::sleep(POLL * 2).await;
             let view = self.look().await?;
             if !view.staying().any(|pod| pod.uid().as_ref() == Some(&victim.uid)) {
-                let details = format!("{} has lost its pod while its etcd ran", victim.name);
+                let details = format!("{} has lost its pod", victim.name);
                 return self.fail(Rule::Kept, &subject, &details);
             }
         }

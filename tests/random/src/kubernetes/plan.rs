@@ -185,6 +185,8 @@ pub enum Breakage {
     CutOff,
     /// It moves to node n3, which loses power until the member is replaced.
     DeadNode,
+    /// A stray file makes its etcd crash-loop, while no node takes a new pod.
+    StrayFile,
 }
 
 impl Breakage {
@@ -192,8 +194,13 @@ impl Breakage {
         matches!(self, Self::LostDisk | Self::FullNode)
     }
 
-    pub fn keeps_etcd_running(self) -> bool {
+    fn keeps_etcd_running(self) -> bool {
         matches!(self, Self::Frozen | Self::CutOff)
+    }
+
+    /// Whether the member must still be there when the cause is gone.
+    pub fn keeps_member(self) -> bool {
+        self.keeps_etcd_running() || self == Self::StrayFile
     }
 
     /// Whether the cause is an edit of the pod, which a user can revert.
