@@ -65,6 +65,7 @@
   code: [restore-init]
   features:
     replacement of a lost member: healing::a_cluster_is_healed_until_it_loses_its_quorum
+    frequent replacements: healing::a_cluster_is_healed_until_it_loses_its_quorum
     a failed first start: first_member::a_first_member_killed_in_its_first_start_is_recreated
     no empty start without quorum: healing::a_cluster_is_healed_until_it_loses_its_quorum
     restricted namespaces: monitoring::prometheus_watches_clusters_whose_pods_follow_the_rules_of_their_namespace
@@ -79,11 +80,12 @@
   features:
     members on volumes: volumes::members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills
     replacement of a stuck member: volumes::members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills
+    a volume in its successor's way: volumes::members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills
     kept volumes and their takeover: volumes::retained::a_restored_namespace_gets_its_data_back_by_the_command_in_the_message
     hibernation: volumes::members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills
 
 - area: nodes
-  code: [operator/src/observe/nodes.rs, operator/src/observe/lost_volume_nodes.rs]
+  code: [operator/src/observe/nodes.rs, operator/src/observe/outages.rs]
   features:
     a dead zone: nodes::zone_loss::the_log_outlasts_a_dead_zone_and_then_the_loss_of_all_members
     node reboots: nodes::a_cluster_outlasts_the_drain_the_partition_and_the_reboot_of_a_node

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use api::names::condition::{FREQUENT_REPLACEMENTS, STALLED};
 use api::resources::status::{Health, Phase};
 use kube::ResourceExt;
 use serde_json::json;
@@ -12,6 +13,7 @@ use tests::scenario::{
 };
 
 use crate::lifecycle::shared::{created, emptied};
+use crate::stuck::condition;
 use crate::{lifecycle, maintenance, quorum};
 
 #[tokio::test]
@@ -24,6 +26,8 @@ async fn a_cluster_is_healed_until_it_loses_its_quorum() -> Result<()> {
         sandbox.feature("pause", sandbox.never_stalled(step)).await?;
         let step = maintenance::a_member_with_a_corrupt_alarm_is_replaced(sandbox, &cluster);
         sandbox.feature("corrupt members", step).await?;
+        let step = the_third_replacement_in_a_day_needs_attention(sandbox, &cluster);
+        sandbox.feature("frequent replacements", step).await?;
         let step =
             quorum::without_quorum_nothing_is_deleted_and_nothing_starts_empty(sandbox, &cluster);
         sandbox.feature("no empty start without quorum", step).await
@@ -48,6 +52,20 @@ async fn a_member_whose_pod_is_gone_is_replaced_under_a_new_number(
     let same = before.list.cluster_id == after.list.cluster_id;
     ensure!(same, "it is another etcd cluster");
     writer.finish().await.map(drop)
+}
+
+/// The three steps before this one have each replaced a member.
+async fn the_third_replacement_in_a_day_needs_attention(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<()> {
+    let status = cluster.ready(3).await?.status;
+    let reported = condition(&status, FREQUENT_REPLACEMENTS);
+    ensure!(reported.is_some(), "nothing reports {:?}", status.records().replacements);
+    ensure!(condition(&status, STALLED).is_none(), "it is Stalled");
+    let screen = sandbox.plugin(&["status", &cluster.name]).await?;
+    ensure!(screen.contains("\n- MembersKeepFailing: "), "{screen}");
+    Ok(())
 }
 
 #[tokio::test]

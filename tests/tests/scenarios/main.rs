@@ -28,6 +28,7 @@ mod hibernation;
 mod idle;
 mod in_place;
 mod installation;
+mod kept;
 mod kubeadm;
 mod later_data;
 mod learners;

@@ -37,6 +37,8 @@ async fn a_cluster_outlasts_the_drain_the_partition_and_the_reboot_of_a_node() -
             sandbox.feature("a member on each node", sandbox.never_stalled(create)).await?;
         let drain = sandbox.never_stalled(drain::evicts_only_one_member(sandbox, &cluster));
         sandbox.feature("drains", drain).await?;
+        let counted = cluster.status().await?.records().replacements;
+        ensure!(counted.is_empty(), "the drain counts as a failure: {counted:?}");
         let cut = sandbox.never_stalled(cut_costs_a_member_after_replace_after(sandbox, &cluster));
         sandbox.feature("partition of a minority", cut).await?;
         sandbox.feature("node reboots", members_return_after_a_reboot(sandbox, &cluster)).await
@@ -221,12 +223,15 @@ async fn the_last_node_gets_replace_after_from_the_return_of_the_quorum() -> Res
         })
         .await?;
 
+        let downtimes = cluster.status().await?.records().downtimes;
+        let counted = downtimes.iter().find(|it| it.member == last).map_or(0, |it| it.seconds);
+        let counted = Duration::from_secs(u64::try_from(counted)? + 1);
         let returned = Instant::now();
         cut_off_from_peers(sandbox, second, false).await?;
         is_removed(&cluster, &last).await?;
 
-        // The status has its times in whole seconds.
-        let took = returned.elapsed() + Duration::from_secs(1);
+        // The member may have been down for a moment before the quorum was lost.
+        let took = returned.elapsed() + counted;
         ensure!(took >= REPLACE_AFTER, "{last} was removed {took:?} after the quorum's return");
         replace_after(&cluster, NEVER).await?;
         restore_nodes(sandbox).await?;

@@ -319,7 +319,7 @@ pub(crate) async fn claims(sandbox: &Sandbox) -> Result<BTreeSet<String>> {
 }
 
 /// The name and the folder of the member's volume.
-async fn volume_of(sandbox: &Sandbox, member: &str) -> Result<(String, PathBuf)> {
+pub(crate) async fn volume_of(sandbox: &Sandbox, member: &str) -> Result<(String, PathBuf)> {
     let claim = objects::data_claim(member);
     let volume =
         sandbox.kubectl(&["get", "pvc", &claim, "-o=jsonpath={.spec.volumeName}"], "").await?;
@@ -339,7 +339,7 @@ async fn is_no_longer_stalled(cluster: &TestCluster) -> Result<()> {
     cluster.until("not Stalled", TIMEOUT, |it| condition(it, STALLED).is_none()).await.map(drop)
 }
 
-async fn only_one_is_replaced(
+pub(crate) async fn only_one_is_replaced(
     cluster: &TestCluster,
     before: &ReadyCluster,
     one: &str,
@@ -351,7 +351,7 @@ async fn only_one_is_replaced(
     Ok(())
 }
 
-async fn is_unharmed(cluster: &TestCluster, before: &ReadyCluster) -> Result<()> {
+pub(crate) async fn is_unharmed(cluster: &TestCluster, before: &ReadyCluster) -> Result<()> {
     let after = cluster.ready(3).await?;
     ensure!(after.list.members == before.list.members, "the members are {:?}", after.list.members);
     ensure!(uids(&after.pods) == uids(&before.pods), "the members have other pods");

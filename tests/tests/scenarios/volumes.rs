@@ -25,7 +25,7 @@ use crate::name_clash::wait_for_event;
 use crate::nodes::wait_for_all_nodes;
 use crate::recovery::recovered;
 use crate::storage::storage;
-use crate::{data, hibernation, rolling, stuck};
+use crate::{data, hibernation, kept, rolling, stuck};
 
 #[tokio::test]
 async fn members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills() -> Result<()> {
@@ -40,6 +40,10 @@ async fn members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills() 
         sandbox.feature("hibernation", sandbox.never_stalled(step)).await?;
         let step = stuck::a_member_whose_disk_is_gone_is_replaced(sandbox, &cluster);
         sandbox.feature("replacement of a stuck member", sandbox.never_stalled(step)).await?;
+        let step = kept::a_volume_that_uses_its_successor_s_quota_is_deleted_only_on_request(
+            sandbox, &cluster,
+        );
+        sandbox.feature("a volume in its successor's way", step).await?;
         let step = members_return_and_one_without_its_volume_is_replaced(sandbox, &cluster);
         sandbox.feature("members on volumes", step).await
     })
