@@ -27,7 +27,9 @@ impl Verdict {
     pub fn screen(self, title: String, findings: &Findings, details: Vec<String>) -> String {
         let causes = findings.causes();
         let next = match causes.len() {
-            0 if findings.attention.is_empty() => "nothing to do".to_owned(),
+            0 if findings.attention.is_empty() && findings.progress.is_none() => {
+                "nothing to do".to_owned()
+            }
             0 => "wait, and check again".to_owned(),
             1 => self.next.unwrap_or_else(|| "fix the problem below".to_owned()),
             _ => self.next.unwrap_or_else(|| "fix the problems below, from the top".to_owned()),

@@ -71,6 +71,7 @@ Found        backup b7
 fn a_change_needs_attention_once_it_has_stopped() {
     let moving = shown(&with("Upgrading", &format!("{SERVING} Progressing=True/Upgrading")));
     assert!(moving.contains("\nIn progress  about Progressing\n"), "{moving}");
+    assert!(moving.contains("\nNext         wait, and check again\n"), "{moving}");
     assert!(moving.ends_with(GREEN), "{moving}");
     for (type_, reason) in [
         ("Progressing", "UpgradeStopped"),
