@@ -20,11 +20,12 @@ use serde_json::{Map, Value, json};
 
 use crate::clock;
 use crate::error::Error;
+use crate::k8s::containers::never_ran;
 use crate::k8s::objects::Objects;
 use crate::k8s::{is_refused, message};
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::state::ClusterState;
-use crate::observe::volumes::{MemberVolumes, requested};
+use crate::observe::volumes::{MemberVolumes, lasting, needs_remount, requested};
 use crate::resources::volume::member_claim;
 use crate::spec::{SpecProblem, ValidatedCluster, VolumeSettings, size};
 
@@ -200,17 +201,23 @@ pub fn problems(
             return problem(reason::VOLUME_NOT_GROWN, message);
         }
     }
-    let growing = current.claims.values().find(|claim| is_small(claim) || is_growing(claim))?;
-    let name = growing.name_any();
-    if let Some(why) = failure(growing) {
-        let has = capacity(growing).unwrap_or("its size");
-        let message = format!(
-            "the volume of {name} stays at {has}, because its storage cannot resize it to {wanted}: {why}; free up \
-             space there, or set a size that it can provide"
-        );
-        return problem(reason::VOLUME_NOT_GROWN, message);
-    }
-    problem(reason::VOLUME_GROWING, format!("the volume of {name} is being resized to {wanted}"))
+    let (number, claim) = current.claims.iter().find(|(_, it)| is_small(it) || is_growing(it))?;
+    let (name, has) = (claim.name_any(), capacity(claim).unwrap_or("its size"));
+    let offline = "; if the driver resizes only offline, set spec.hibernated for a few minutes";
+    let pod = current.pods.get(number).filter(|pod| !never_ran(pod));
+    let why = if let Some(why) = failure(claim) {
+        format!(
+            "its storage cannot resize it to {wanted}: {why}; free up space there, or set a size that it can \
+             provide{offline}"
+        )
+    } else if pod.and_then(|pod| needs_remount(Some(claim), pod)) == Some(false) {
+        "a restart did not resize its file system; repair its driver, or replace the volume".into()
+    } else {
+        let hint = lasting(claim, "Resizing").map_or("", |_| offline);
+        let message = format!("the volume of {name} is being resized to {wanted}{hint}");
+        return problem(reason::VOLUME_GROWING, message);
+    };
+    problem(reason::VOLUME_NOT_GROWN, format!("the volume of {name} stays at {has}, because {why}"))
 }
 
 /// The members that have still to be replaced for `spec.storage`.

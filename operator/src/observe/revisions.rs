@@ -20,7 +20,9 @@ use crate::observe::nodes::Nodes;
 use crate::observe::pod_image::image_failure;
 use crate::observe::pod_image::{desired_image, image_change};
 use crate::observe::scheduler_message::without_preemption;
+use crate::observe::volumes::{MemberVolumes, needs_remount};
 use crate::resources::certificates::ANY_PEER_BEFORE_3_7;
+use crate::resources::placement::required_rules;
 
 /// The scheduler's words for nodes on which only another pod is in the way. The scheduler checks
 /// that last (`pkg/scheduler/framework/plugins/interpodaffinity/filtering.go` of Kubernetes).
@@ -30,6 +32,7 @@ const CROWDED: &str = "anti-affinity rules";
 /// whose UID is in `outdated_pods` are to be recreated for their certificates.
 pub fn rollout(
     pods: &BTreeMap<u32, Arc<Pod>>,
+    claims: &MemberVolumes,
     pull_pods: &BTreeMap<u32, Arc<Pod>>,
     nodes: &Nodes,
     etcd: &EtcdState,
@@ -41,7 +44,8 @@ pub fn rollout(
         let status = etcd.answers.get(&number).and_then(|answer| answer.status.as_ref().ok());
         let lag =
             |status: &etcd::MemberStatus| Some(index?.saturating_sub(status.raft_applied_index));
-        let is_outdated = pod.metadata.uid.as_ref().is_some_and(|uid| outdated_pods.contains(uid));
+        let is_outdated = pod.metadata.uid.as_ref().is_some_and(|uid| outdated_pods.contains(uid))
+            || needs_remount(claims.get(&number).map(Arc::as_ref), pod) == Some(true);
         let runs = MemberRevision {
             image: desired_image(pod)?,
             reports: status.and_then(|status| status.version.parse().ok()),
@@ -85,12 +89,8 @@ pub fn unschedulable(pod: &Pod) -> Option<Unschedulable> {
     let is_refused = placed.status == "False" && placed.reason.as_deref() == Some("Unschedulable");
     let since = placed.last_transition_time.as_ref().filter(|_| is_refused)?.0;
     let why = without_preemption(placed.message.as_deref().unwrap_or_default());
-    let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref());
-    let apart = affinity.and_then(|it| it.pod_anti_affinity.as_ref());
-    let apart =
-        apart.and_then(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
     // The message does not say which of several rules keeps the pod off, so all must be about its own cluster.
-    let is_about_members = apart.is_some_and(|rules| {
+    let is_about_members = required_rules(pod).is_some_and(|rules| {
         rules.len() == 1 || rules.iter().all(|rule| selects_own_cluster(rule, pod))
     });
     let crowded = if is_about_members { crowded(&why) } else { 0 };
@@ -285,7 +285,14 @@ mod tests {
                 [{"type": "Ready", "status": ready, "lastTransitionTime": back}]}});
             let pods = [(0, Arc::new(serde_json::from_value(pod).unwrap()))].into();
             let nodes = Nodes::of(&[serde_json::from_value::<Node>(node).unwrap()]);
-            let all = rollout(&pods, &BTreeMap::new(), &nodes, &EtcdState::default(), &[]);
+            let all = rollout(
+                &pods,
+                &BTreeMap::new(),
+                &BTreeMap::new(),
+                &nodes,
+                &EtcdState::default(),
+                &[],
+            );
             all[&0].change.as_ref().unwrap().since.to_string()
         };
         let (before, after) = ("2026-11-20T00:00:00Z", "2026-11-24T04:00:00Z");
@@ -309,6 +316,7 @@ mod tests {
             let all = rollout(
                 &(0..).zip(pods).collect(),
                 &BTreeMap::new(),
+                &BTreeMap::new(),
                 &Nodes::of(&[] as &[Node]),
                 &etcd,
                 &[],
@@ -331,7 +339,14 @@ mod tests {
         let pods: BTreeMap<u32, _> = (0..).zip([pod("p-1"), pod("p-2")]).collect();
         let policies = |outdated: &[String]| {
             let nodes = Nodes::of(&[] as &[Node]);
-            let all = rollout(&pods, &BTreeMap::new(), &nodes, &EtcdState::default(), outdated);
+            let all = rollout(
+                &pods,
+                &BTreeMap::new(),
+                &BTreeMap::new(),
+                &nodes,
+                &EtcdState::default(),
+                outdated,
+            );
             all.into_values().map(|revision| revision.must_recreate).collect::<Vec<_>>()
         };
         assert_eq!(policies(&[]), [false, false]);

@@ -17,7 +17,9 @@ use planner::{Healing, MemberPod, Members, Observed, PodState, TlsMode};
 use crate::certificates::cache::Certificates;
 use crate::observe::copy_source::CopySource;
 use crate::observe::etcd::EtcdState;
-use crate::observe::volumes::{MemberVolumes, asks_for_another_size};
+use crate::observe::volumes::{
+    MemberVolumes, asks_for_another_size, is_unscheduled, needs_remount,
+};
 use crate::observe::{containers, failed_restore, pods};
 use crate::resources::placement::NodeLimits;
 use crate::resources::pod::template;
@@ -137,6 +139,8 @@ impl ClusterState {
             let is_outdated = pods::is_outdated(pod, &template(next, init_image))
                 || failed_restore::is_outdated(pod, claim, cluster, &self.observed.record)
                 || has_old_volume_size
+                // A member whose disk is full cannot wait for its turn in a rollout.
+                || pods::is_down(pod) && needs_remount(claim, pod) == Some(true)
                 || has_volume && has_old_tls && pods::is_down(pod)
                 || has_volume && may_recreate && !stays && pods::is_down_since(pod, policy);
             if let Some(pod) = observed.get_mut(number).filter(|_| is_outdated) {
@@ -159,7 +163,7 @@ pub struct SelectedBackup {
     pub revision: Option<i64>,
 }
 
-/// Members that no Service selects, although the status says that the restore is finished.
+/// Members that no Service selects, although the status says that the restore is finished, or they have a node now.
 pub fn without_service_labels<'a>(
     cluster: &'a Cluster,
     pods: &'a BTreeMap<u32, Arc<Pod>>,
@@ -167,6 +171,32 @@ pub fn without_service_labels<'a>(
     let status = cluster.status.as_ref().filter(|status| status.restore.is_none());
     let rows = status.map_or_default(|status| status.member_statuses.as_slice());
     let is_member = |pod: &Pod| rows.iter().any(|row| row.name == pod.name_any());
-    let is_kept_out = |pod: &Pod| pod.labels().get(labels::COMPONENT).is_none_or(|it| it != MEMBER);
-    pods.values().filter(move |pod| is_kept_out(pod) && is_member(pod))
+    pods.values().filter(move |pod| match pod.labels().get(labels::COMPONENT).map(String::as_str) {
+        Some(MEMBER) => false,
+        Some(labels::COMPONENT_UNSCHEDULED) => !is_unscheduled(pod),
+        _ => is_member(pod),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_pod_that_old_rules_must_not_count_gets_its_label_once_it_has_a_node() {
+        let row = json!({"name": "kv-0001", "role": "Follower", "health": "Unhealthy", "since": "2026-11-24T03:00:00Z"});
+        let state = fixture::state(&json!({"size": 3}), &json!({"memberStatuses": [row]}));
+        for name in ["kv-0001", "kv-0007"] {
+            for node in [None, Some("n1")] {
+                let labels = json!({labels::COMPONENT: labels::COMPONENT_UNSCHEDULED});
+                let spec = json!({"containers": [], "nodeName": node});
+                let pod = json!({"metadata": {"name": name, "labels": labels}, "spec": spec});
+                let pods = [(1, Arc::new(serde_json::from_value(pod).unwrap()))].into();
+                let is_due = without_service_labels(&state.cluster, &pods).next().is_some();
+                assert_eq!(is_due, node.is_some(), "{name}");
+            }
+        }
+    }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use api::names::{annotations, labels, objects};
 use api::resources::quantity::bytes;
 use futures::future::try_join_all;
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
@@ -210,6 +210,20 @@ pub fn asks_for_another_size(cluster: &ValidatedCluster, claim: &PersistentVolum
     let wanted = cluster.storage.as_ref().and_then(size).and_then(bytes);
     let is_pending = claim.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Pending");
     is_pending && wanted.is_some() && requested(claim).and_then(bytes) != wanted
+}
+
+/// Since when the PVC has had this condition, if for two minutes. A kubelet resizes online within 90 seconds.
+pub fn lasting(claim: &PersistentVolumeClaim, type_: &str) -> Option<Timestamp> {
+    let mut conditions = claim.status.as_ref()?.conditions.iter().flatten();
+    let found = conditions.find(|it| it.type_ == type_ && it.status == "True")?;
+    let since = found.last_transition_time.as_ref()?.0;
+    (clock::now().duration_since(since) >= SignedDuration::from_mins(2)).then_some(since)
+}
+
+/// Whether a pending resize of the file system needs a new pod. `Some(false)` if this pod is that new one.
+pub fn needs_remount(claim: Option<&PersistentVolumeClaim>, pod: &Pod) -> Option<bool> {
+    let claim = claim.filter(|claim| claim.metadata.deletion_timestamp.is_none())?;
+    Some(pod.creation_timestamp()?.0 <= lasting(claim, "FileSystemResizePending")?)
 }
 
 pub(crate) fn requested(claim: &PersistentVolumeClaim) -> Option<&str> {

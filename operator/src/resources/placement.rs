@@ -5,10 +5,11 @@
 
 use api::names::labels;
 use k8s_openapi::api::core::v1::{
-    Affinity, NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm,
+    Affinity, NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm, Pod, PodAffinityTerm,
     PodAntiAffinity, PreferredSchedulingTerm, TopologySpreadConstraint, WeightedPodAffinityTerm,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
+use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
 
 use crate::resources::label_selector;
@@ -21,8 +22,9 @@ pub const ZONE_TOPOLOGY: &str = "topology.kubernetes.io/zone";
 /// The architectures of the operator's image, as in the node label `kubernetes.io/arch`.
 const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
 
-/// The cluster's pods that are not members. They share most labels with the members.
-const OTHER_COMPONENTS: [&str; 5] = [
+/// The cluster's pods that the members' rules do not count. They share most labels with the members.
+const OTHER_COMPONENTS: [&str; 6] = [
+    labels::COMPONENT_UNSCHEDULED,
     labels::COMPONENT_BACKUP,
     labels::COMPONENT_READER,
     labels::COMPONENT_TRIAL,
@@ -108,6 +110,29 @@ impl Placement {
             exclude(selector, labels::NODE, cluster.name.member(leaving));
         }
     }
+}
+
+/// The scheduler also applies the rules of `running` pods, which cannot change. If the spec requires no anti-affinity
+/// any more, the new pod therefore lacks the members' label until it has a node.
+pub fn past_dropped_rules<'a>(mut pod: Pod, mut running: impl Iterator<Item = &'a Pod>) -> Pod {
+    let is_strict = |pod: &Pod| required_rules(pod).is_some_and(|rules| !rules.is_empty());
+    let is_member = pod.labels().get(labels::COMPONENT) == Some(&labels::COMPONENT_MEMBER.into());
+    if is_member && !is_strict(&pod) && running.any(is_strict) {
+        pod.labels_mut().insert(labels::COMPONENT.into(), labels::COMPONENT_UNSCHEDULED.into());
+        // Such pods still prefer to avoid each other.
+        let anti =
+            pod.spec.as_mut().and_then(|it| it.affinity.as_mut()?.pod_anti_affinity.as_mut());
+        if let Some(own) = anti.and_then(|it| selectors(it).last()?.match_labels.as_mut()) {
+            own.remove(labels::COMPONENT);
+        }
+    }
+    pod
+}
+
+/// The pod's required anti-affinity.
+pub fn required_rules(pod: &Pod) -> Option<&[PodAffinityTerm]> {
+    let rules = pod.spec.as_ref()?.affinity.as_ref()?.pod_anti_affinity.as_ref()?;
+    rules.required_during_scheduling_ignored_during_execution.as_deref()
 }
 
 /// Whether the user's rules keep the members in different zones, or prefer that.
@@ -218,7 +243,6 @@ fn required(affinity: &mut NodeAffinity) -> &mut [NodeSelectorTerm] {
 
 #[cfg(test)]
 mod tests {
-    use kube::ResourceExt;
     use serde_json::json;
 
     use super::*;
@@ -259,6 +283,28 @@ mod tests {
         }}});
         assert_eq!(apart(racks.clone(), true), [vec!["rack".into(), host()], vec![]]);
         assert_eq!(apart(racks, false), [vec!["rack".into()], vec![host()]]);
+    }
+
+    #[test]
+    fn rules_that_the_spec_has_dropped_do_not_count_a_new_pod() {
+        let pod = |spec: &serde_json::Value| member_pod(&of(spec), 1, &MemberStart::Seed, "guard");
+        let counts = |running: &Pod, new: &Pod| {
+            let affinity = running.spec.clone().unwrap().affinity.unwrap();
+            selectors(&mut affinity.pod_anti_affinity.unwrap())
+                .any(|it| Selector::try_from(it.clone()).unwrap().matches(new.labels()))
+        };
+        let term = json!({"topologyKey": "zone", "labelSelector": {"matchLabels": {"etcd_cluster": "orders"}}});
+        let rules = json!({"requiredDuringSchedulingIgnoredDuringExecution": [term]});
+        let (strict, loose) = (pod(&json!({"antiAffinity": true})), pod(&json!({})));
+        for old in
+            [&strict, &pod(&json!({"antiAffinity": true, "affinity": {"podAntiAffinity": rules}}))]
+        {
+            let new = past_dropped_rules(loose.clone(), [old].into_iter());
+            assert!(counts(old, &loose) && !counts(old, &new));
+            assert!(counts(&new, &new) && counts(&new, old), "it prefers a node of its own");
+            assert_eq!(past_dropped_rules(strict.clone(), [old].into_iter()), strict);
+        }
+        assert_eq!(past_dropped_rules(loose.clone(), [&loose].into_iter()), loose);
     }
 
     /// Otherwise, with a member on each of three nodes, the new member could run beside either of the other two.

@@ -112,7 +112,8 @@ async fn plan(stage: &Stage) -> Plan {
     let (caches, _triggers) = Caches::watch(&client, None, false);
 
     let members = membership(&cluster, name, &status.member_statuses);
-    let mut revisions = revisions::rollout(&pods, &pulls, &nodes, &EtcdState::default(), &[]);
+    let mut revisions =
+        revisions::rollout(&pods, &[].into(), &pulls, &nodes, &EtcdState::default(), &[]);
     for member in members.members.iter().filter(|member| member.healthy) {
         let revision = revisions.get_mut(&member.number.unwrap()).unwrap();
         (revision.reports, revision.lag) = (Some(revision.image.version.clone()), Some(0));

@@ -29,6 +29,7 @@ mod idle;
 mod in_place;
 mod installation;
 mod kept;
+mod kept_out;
 mod kubeadm;
 mod later_data;
 mod learners;

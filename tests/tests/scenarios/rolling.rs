@@ -116,6 +116,41 @@ async fn a_placement_that_no_node_fits_stops_after_the_first_member_and_can_be_r
     .await
 }
 
+/// The local volumes cannot grow, so the scenario writes what a driver would report.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn members_restart_once_for_a_file_system_that_waits_to_be_resized() -> Result<()> {
+    Sandbox::run_unaided("rolling-resize", async |sandbox| {
+        let cluster = sandbox.cluster("kv", json!({"size": 3, "storage": storage("1Gi")})).await?;
+        let before = cluster.ready(3).await?;
+        let writer = StrictWriter::start(&cluster);
+        let since = before.pods.iter().filter_map(ResourceExt::creation_timestamp).max();
+        let pending = json!({"type": "FileSystemResizePending", "status": "True", "lastTransitionTime": since});
+        let patch = json!({"status": {"capacity": {"storage": "512Mi"}, "conditions": [pending]}}).to_string();
+        let report = async || {
+            for name in before.names() {
+                let claim = format!("pvc/data-{name}");
+                let args = ["patch", &claim, "--subresource=status", "--type=merge", "-p", &patch];
+                sandbox.kubectl(&args, "").await?;
+            }
+            anyhow::Ok(())
+        };
+        report().await?;
+        cluster.until("the restarts begin", TIMEOUT * 2, |it| it.upgrade.is_some()).await?;
+        let after = cluster.ready(3).await?;
+        writer.finish().await?;
+        ensure!(after.list.members == before.list.members, "{:?}", after.list.members);
+        let old = uids(&before.pods);
+        ensure!(after.pods.iter().all(|pod| !old.contains(&pod.uid())), "a member kept its pod");
+        // The kubelet has cleared the condition at the mount. With a broken driver it would have stayed.
+        report().await?;
+        let has_remedy = |it: &ClusterStatus| it.conditions.iter().any(|it| it.reason == reason::VOLUME_NOT_GROWN);
+        cluster.until("the remedy is reported", TIMEOUT, has_remedy).await?;
+        after.ensure_same_pods(&cluster.ready(3).await?)
+    })
+    .await
+}
+
 /// The cluster must have one member.
 pub(crate) async fn labels_and_annotations_follow_the_spec(cluster: &TestCluster) -> Result<()> {
     let before = cluster.ready(1).await?;

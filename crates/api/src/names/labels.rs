@@ -36,6 +36,8 @@ pub const COMPONENT_MEMBER: &str = "member";
 /// Value of [`COMPONENT`] on a first member that is restored from a backup, until the restore has finished. Before
 /// that no Service selects it.
 pub const COMPONENT_RESTORING: &str = "restoring-member";
+/// A member's pod that the anti-affinity of older pods must not count, until it has a node.
+pub const COMPONENT_UNSCHEDULED: &str = "unscheduled-member";
 
 /// Value of [`APP`] on the pod of the backup sidecar, the same as in 2017. No selector for members matches it.
 pub const APP_BACKUP: &str = "etcd_backup_tool";

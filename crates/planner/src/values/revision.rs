@@ -48,8 +48,8 @@ pub struct MemberRevision {
     pub pull: Option<ImagePull>,
     /// The hash of its pod's template. None counts as up to date.
     pub template: Option<String>,
-    /// Its pod must be recreated whatever its template. Either all members have left etcd 3.5 and the pod still has a
-    /// setting that 3.7 does not know, or the pod does not trust a new CA yet.
+    /// Its pod must be recreated whatever its template. It still has a setting that 3.7 does not know although all
+    /// members have left etcd 3.5, it does not trust a new CA yet, or its file system grows only in a new pod.
     pub must_recreate: bool,
     /// Why no node takes its pod.
     pub unschedulable: Option<Unschedulable>,

@@ -27,7 +27,7 @@ use crate::observe::state::ClusterState;
 use crate::record::failed_joins;
 use crate::resources::compute::MEMBER;
 use crate::resources::member_start::MemberStart;
-use crate::resources::placement::NodeLimits;
+use crate::resources::placement::{NodeLimits, past_dropped_rules};
 use crate::resources::pod::member_pod;
 use crate::spec::ValidatedCluster;
 use crate::status::outcome::StepOutcome;
@@ -185,6 +185,7 @@ impl StepRunner<'_> {
     }
 
     pub(crate) async fn create_pod(&self, pod: &Pod) -> Result<StepOutcome, Error> {
+        let pod = &past_dropped_rules(pod.clone(), self.current.pods.values().map(Arc::as_ref));
         match create(&self.pods(), pod, MEMBER, false).await {
             Ok(()) => Ok(StepOutcome::Done),
             Err(Error::Conflict { .. }) => self.taken(&pod.name_any()).await,

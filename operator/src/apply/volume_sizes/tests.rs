@@ -7,12 +7,13 @@ use api::resources::Cluster;
 use http::{Request, Response, StatusCode};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::client::Body;
-use planner::Observed;
+use planner::{NodeState, Observed};
 use tower_test::mock;
 
 use super::*;
 use crate::apply::volume_sizes;
 use crate::observe::etcd::EtcdState;
+use crate::observe::pods;
 use crate::observe::state::ClusterState;
 use crate::observe::volumes::asks_for_another_size;
 use crate::spec::validate;
@@ -296,4 +297,62 @@ fn a_claim_of_another_size_is_outdated_while_it_has_no_volume() {
     claim.status.as_mut().unwrap().phase = Some("Pending".into());
     assert!(asks_for_another_size(&cluster("1Gi"), &claim));
     assert!(!asks_for_another_size(&cluster("2048Mi"), &claim));
+}
+
+/// A volume that has had this condition for some minutes, and a pod of some minutes' age with this etcd container.
+fn resizing(condition: &str, waited: i64, pod_age: i64, etcd: &Value) -> ClusterState {
+    let ago = |minutes| clock::now() - SignedDuration::from_mins(minutes);
+    let mut claim = unfulfilled("3Gi");
+    let conditions =
+        json!([{"type": condition, "status": "True", "lastTransitionTime": ago(waited)}]);
+    claim.status.as_mut().unwrap().conditions = serde_json::from_value(conditions).unwrap();
+    let status = json!({"name": "etcd", "image": "", "imageID": "", "ready": false, "restartCount": 4, "state": etcd});
+    let mut guard = status.clone();
+    guard["name"] = json!(crate::k8s::containers::GUARD_CONTAINER);
+    guard["state"] = json!({"terminated": {"exitCode": 0}});
+    let pod = json!({
+        "metadata": {"name": "orders-0003", "creationTimestamp": ago(pod_age)},
+        "spec": {"nodeName": "n1", "containers": []},
+        "status": {"phase": "Running", "initContainerStatuses": [guard], "containerStatuses": [status]},
+    });
+    let mut current = current(claim);
+    current.pods.insert(3, Arc::new(serde_json::from_value(pod).unwrap()));
+    let seen = pods::read(&current.pods[&3], &current.name, NodeState::Ready, true);
+    current.observed.pods.insert(3, seen);
+    current
+}
+
+const FILE_SYSTEM_PENDING: &str = "FileSystemResizePending";
+
+#[test]
+fn a_member_restarts_once_for_its_file_system_and_then_the_status_has_the_remedy() {
+    let (growing, not_grown) = (reason::VOLUME_GROWING, reason::VOLUME_NOT_GROWN);
+    for (condition, waited, pod_age, restarts, reason, words) in [
+        (FILE_SYSTEM_PENDING, 1, 60, false, growing, "is being resized to 3Gi"),
+        (FILE_SYSTEM_PENDING, 3, 60, true, growing, "is being resized to 3Gi"),
+        (FILE_SYSTEM_PENDING, 9, 3, false, not_grown, "repair its driver"),
+        ("Resizing", 9, 60, false, growing, "spec.hibernated"),
+        ("ControllerResizeError", 9, 60, false, not_grown, "spec.hibernated"),
+    ] {
+        let case = format!("{condition} {waited} {pod_age}");
+        let current = resizing(condition, waited, pod_age, &json!({"running": {}}));
+        let is_due = needs_remount(Some(&current.claims[&3]), &current.pods[&3]) == Some(true);
+        assert_eq!(is_due, restarts, "{case}");
+        let problem = problems(&cluster("3Gi"), &current, &RefusedSizes::default()).unwrap();
+        assert_eq!(problem.reason, reason, "{case}");
+        assert!(problem.message.contains(words), "{case}: {}", problem.message);
+    }
+}
+
+#[test]
+fn a_member_whose_disk_is_full_does_not_wait_for_its_turn() {
+    let (runs, crashes) =
+        (json!({"running": {}}), json!({"waiting": {"reason": "CrashLoopBackOff"}}));
+    for (etcd, pod_age, is_outdated) in
+        [(&crashes, 60, true), (&crashes, 1, false), (&runs, 60, false)]
+    {
+        let current = resizing(FILE_SYSTEM_PENDING, 3, pod_age, etcd);
+        let state = &current.with_outdated_pods(&cluster("3Gi"), "guard:1")[&3].state;
+        assert_eq!(*state == PodState::Outdated, is_outdated, "{etcd} {pod_age}: {state:?}");
+    }
 }
