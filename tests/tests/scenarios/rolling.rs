@@ -120,7 +120,7 @@ async fn a_placement_that_no_node_fits_stops_after_the_first_member_and_can_be_r
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn members_restart_once_for_a_file_system_that_waits_to_be_resized() -> Result<()> {
-    Sandbox::run_unaided("rolling-resize", async |sandbox| {
+    Sandbox::run("rolling-resize", async |sandbox| {
         let cluster = sandbox.cluster("kv", json!({"size": 3, "storage": storage("1Gi")})).await?;
         let before = cluster.ready(3).await?;
         let writer = StrictWriter::start(&cluster);
