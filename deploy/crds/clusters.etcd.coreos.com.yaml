@@ -4637,6 +4637,12 @@ spec:
                       True once members are being changed. Before that, the image is tested on their
                       nodes and a backup is stored.
                     type: boolean
+                  size:
+                    description: >-
+                      The size at which the cluster stays until all pods are updated, because the old
+                      pods leave no room for more members.
+                    format: int32
+                    type: integer
                   stopped:
                     description: >-
                       Why the upgrade stopped. The upgrade continues only after the version or the

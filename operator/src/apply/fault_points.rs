@@ -75,6 +75,7 @@ mod tests {
             again: BTreeSet::new(),
             replaced: BTreeSet::new(),
             recreating: None,
+            size: None,
             stopped: None,
         }
     }

@@ -14,6 +14,7 @@ pub mod fault_points;
 pub mod foreign_data;
 pub mod image_pull;
 pub mod joining;
+pub mod kept_out;
 pub mod leave_adopted;
 pub mod modes;
 pub mod needed_backup;

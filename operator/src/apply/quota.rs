@@ -47,6 +47,13 @@ pub fn has_room_without<K: Counted>(freed: &[&K], next: &K, count: usize, error:
     })
 }
 
+/// Whether `present` takes more of an exhausted resource than the object that a quota has refused in these words.
+pub fn takes_more(present: &impl Counted, refusal: &str) -> bool {
+    let asked = refusal.split_once("requested: ").and_then(|it| it.1.split_once(", used: "));
+    let asked = amounts(asked.unwrap_or_default().0);
+    asked.iter().any(|(name, asked)| asked.is_some_and(|asked| present.counted(name) > asked))
+}
+
 fn amounts(list: &str) -> BTreeMap<&str, Option<u128>> {
     let each = list.split(',').filter_map(|one| one.trim().split_once('='));
     each.map(|(name, amount)| (name, thousandths(amount))).collect()

@@ -12,7 +12,7 @@ use crate::apply::modes::obstacles;
 use crate::apply::modes::wanted::with_modes;
 use crate::apply::preflight::PreflightCheck;
 use crate::apply::sidecar::BackupContext;
-use crate::apply::{needed_backup, restore_source, volume_sizes};
+use crate::apply::{kept_out, needed_backup, restore_source, volume_sizes};
 use crate::certificates::cache::Certificates;
 use crate::clock::now;
 use crate::controllers::context::Context;
@@ -24,7 +24,7 @@ use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::backups::archive;
 use crate::observe::history::History;
 use crate::observe::pods::foreign_data;
-use crate::observe::refused_pods::member_key;
+use crate::observe::refused_pods::{NEW_MEMBER, member_key};
 use crate::observe::state::ClusterState;
 use crate::observe::{
     adoption, databases, divergence, earlier_cluster, exposure, in_place, migration, name_clash,
@@ -106,6 +106,7 @@ pub async fn decide(
     let member = member_key(&cluster.desired.template, current.cluster.metadata.generation);
     current.observed.pod_refusal = refused.recent(&member, now()).cloned();
     current.observed.pull_refusal = refused.pull(&current.observed.record);
+    current.observed.kept_out_since = kept_out::since(&current, refused.lasting(NEW_MEMBER, now()));
     current.observed.pods = current.with_outdated_pods(&cluster, &ctx.init_image);
     current.observed.archive = Box::pin(archive(&current, &ctx.backup.watches, from)).await;
     cluster.problems.extend(needed_backup::problems(&current, &cluster.held_encryption));

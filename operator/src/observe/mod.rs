@@ -186,6 +186,7 @@ pub async fn read(
         still_running: BTreeSet::new(),
         pod_refusal: None,
         pull_refusal: None,
+        kept_out_since: None,
         sharing: Sharing::default(),
     };
     let copied = Box::pin(copy_source::find(client, &cluster, &mut history.copy_access)).await;

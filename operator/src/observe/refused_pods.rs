@@ -7,6 +7,9 @@ use planner::{PodRefusal, Record, Refusal};
 
 /// After this time the operator tries again: a quota may have room by then, or a missing class may exist.
 const ASK_AGAIN_AFTER: SignedDuration = SignedDuration::from_mins(1);
+const FORGET_AFTER: SignedDuration = SignedDuration::from_mins(2);
+/// What any refusal of a new member is remembered under.
+pub const NEW_MEMBER: &str = "new member";
 
 /// The refusals, by the template or the image that the pod was for.
 #[derive(Default)]
@@ -38,9 +41,20 @@ impl RefusedPods {
             .map(|last| Refusal { why: last.refusal.message.clone(), since: last.since })
     }
 
+    /// Why and since when this has been refused, also while the operator tries again.
+    pub fn lasting(&self, refused: &str, now: Timestamp) -> Option<Refusal> {
+        let last = self.0.get(refused).filter(|it| now.duration_since(it.at) < FORGET_AFTER)?;
+        Some(Refusal { why: last.refusal.message.clone(), since: last.since })
+    }
+
+    /// Forgets these refusals.
+    pub fn forget(&mut self, refused: &[&str]) {
+        self.0.retain(|key, _| !refused.contains(&key.as_str()));
+    }
+
     /// Remembers why a pod with this template or image was refused.
     pub fn note(&mut self, refused: &str, refusal: PodRefusal, at: Timestamp) {
-        self.0.retain(|_, last| at.duration_since(last.at) < ASK_AGAIN_AFTER * 2);
+        self.0.retain(|_, last| at.duration_since(last.at) < FORGET_AFTER);
         let since = self.0.get(refused).map_or(at, |last| last.since);
         self.0.insert(refused.to_owned(), LastRefusal { refusal, since, at });
     }
@@ -92,6 +106,7 @@ mod tests {
             again: [].into(),
             replaced: [].into(),
             recreating: None,
+            size: None,
             stopped: None,
         };
         let mut refused = RefusedPods::default();

@@ -21,6 +21,7 @@ pub fn read(status: &UpgradeStatus, name: &ClusterName) -> Option<Rollout> {
         replaced: status.replaced.iter().filter_map(|member| name.number(member)).collect(),
         recreating: status.renewing.as_ref().and_then(|member| name.number(member)),
         stopped: status.stopped.clone(),
+        size: status.size.and_then(|size| size.try_into().ok()).filter(|size| *size > 0),
     })
 }
 
@@ -38,6 +39,7 @@ pub fn write(record: &Rollout, name: &ClusterName) -> UpgradeStatus {
         replaced: record.replaced.iter().map(|number| name.member(*number)).collect(),
         renewing: record.recreating.map(|number| name.member(number)),
         stopped: record.stopped.clone(),
+        size: record.size.and_then(|size| size.try_into().ok()),
     }
 }
 
@@ -73,6 +75,7 @@ mod tests {
             replaced: [4].into(),
             recreating: Some(5),
             stopped: Some("why".into()),
+            size: Some(3),
         };
         let text = serde_json::to_string(&write(&record, &name)).unwrap();
         assert_eq!(read(&serde_json::from_str(&text).unwrap(), &name), Some(record), "{text}");

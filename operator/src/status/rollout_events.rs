@@ -52,6 +52,7 @@ mod tests {
             again: [].into(),
             replaced: [].into(),
             recreating: None,
+            size: None,
             stopped: Some("why".into()),
         };
         let plan = Plan {

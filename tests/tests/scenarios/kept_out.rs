@@ -52,3 +52,36 @@ async fn a_cluster_reaches_its_size_once_anti_affinity_is_off() -> Result<()> {
     })
     .await
 }
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn members_without_volumes_reach_their_number_once_they_fit_into_the_quota() -> Result<()> {
+    Sandbox::run_unaided("kept-out-quota", async |sandbox| {
+        sandbox.kubectl(&["create", "quota", "all", "--hard=requests.cpu=60m"], "").await?;
+        let cpu = |amount: &str| json!({"resources": {"requests": {"cpu": amount}}});
+        let spec = json!({"size": 4, "pod": cpu("20m")});
+        let cluster = short(sandbox, "kv", spec, 3, "exceeded quota").await?;
+        let writer = StrictWriter::start(&cluster);
+        reaches_its_spec(&cluster, cpu("15m"), 4).await?;
+        writer.finish().await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn members_on_volumes_reach_their_number_once_they_fit_on_the_node() -> Result<()> {
+    Sandbox::run_unaided("kept-out-node", async |sandbox| {
+        // No other scenario requests ephemeral storage, so all of it can be taken.
+        let path = "-o=jsonpath={.status.allocatable.ephemeral-storage}";
+        let all = sandbox.kubectl(&["get", "node", "n1", path], "").await?;
+        let all = api::resources::quantity::bytes(all.trim()).unwrap_or_default();
+        let share = |percent: u128| json!({"resources": {"requests": {"ephemeral-storage": (all / 100 * percent).to_string()}}});
+        let mut pod = share(90);
+        pod["nodeSelector"] = json!({"kubernetes.io/hostname": "n1"});
+        let spec = json!({"size": 3, "pod": pod, "storage": storage("1Gi")});
+        let cluster = short(sandbox, "kv", spec, 1, "Insufficient").await?;
+        reaches_its_spec(&cluster, share(30), 3).await
+    })
+    .await
+}

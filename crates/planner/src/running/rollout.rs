@@ -9,7 +9,7 @@
 //!
 //! The next member is changed only while the membership is full and every member is healthy. A member that does not start
 //! goes back ([`roll_back`]). The spec may change meanwhile ([`change_target`]). All that an operator needs after a
-//! restart is in the record.
+//! restart is in the record. If the old pods keep new members out, the present size counts as full ([`go_first`]).
 //!
 //! A rollout changes only managed members. A revision's `change` is set when the member's image is changed, and cleared
 //! once it has caught up with the leader.
@@ -28,6 +28,8 @@ use crate::members::cluster_view::ClusterView;
 use crate::members::health::MemberHealth;
 use crate::members::revisions::{has_other_image, is_changing, needs_change, revision};
 use crate::running::rollout::target::{Target, target};
+use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::observed::Member;
 use crate::values::plan::{Decision, Phase, PlannedStep, RecordChange, Step};
 use crate::values::revision::{Image, MemberRevision, Rollout, TEMPLATE_CHANGE};
@@ -168,9 +170,31 @@ fn begin(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
         replaced: BTreeSet::new(),
         recreating: None,
         stopped: None,
+        size: None,
     };
     let why = format!("beginning {}", rollout.name());
     Ok(Some((Step::SaveRecord(RecordChange::Rollout(rollout)), why)))
+}
+
+/// Lets the rollout run at the present size, if it waits for new members that wait for the room that it frees.
+pub(crate) fn go_first(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let is_fine = |member: &Member| !member.learner && view.health(member) == MemberHealth::Healthy;
+    let is_stuck = view.count() < view.desired.size && failure::is_kept_out(view);
+    let has_work = view.managed().any(|member| has_outdated_pod(view, member));
+    if !is_stuck || !has_work || !view.all().all(is_fine) || view.is_adopting() {
+        return None;
+    }
+    let Some(rollout) = &view.observed.record.rollout else { return begin(view, true).ok()? };
+    let record = RecordChange::Rollout(Rollout { size: Some(view.count()), ..rollout.clone() });
+    let why = format!("{} comes first, because the old pods leave no room", rollout.name());
+    rollout.stopped.is_none().then_some((Step::SaveRecord(record), why))
+}
+
+/// The spec, with the size at which a rollout holds the cluster.
+pub(crate) fn at_held_size(Inputs { desired, observed, .. }: Inputs<'_>) -> Desired {
+    let rollout = observed.record.rollout.as_ref().filter(|rollout| rollout.stopped.is_none());
+    let held = rollout.and_then(|rollout| rollout.size).unwrap_or(usize::MAX);
+    Desired { size: desired.size.min(held), ..desired.clone() }
 }
 
 /// The image that the rollout starts from. Its version is the one that the record has for all members. Its reference is
@@ -209,6 +233,7 @@ pub(crate) fn change_target(view: &ClusterView<'_>) -> Option<PlannedStep> {
         replaced: BTreeSet::new(),
         recreating: None,
         stopped: None,
+        size: None,
         ..rollout.clone()
     };
     if changed.to.version != rollout.to.version || rollout.stopped.is_some() {

@@ -37,8 +37,8 @@ use crate::values::question::resolve_command;
 /// Returns the step of the first rule that has one. Without any, the message lists what the members and the rules wait
 /// for.
 pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
-    let Inputs { desired, observed, .. } = inputs;
-    let view = ClusterView::of(inputs, members);
+    let (desired, observed) = (&rollout::at_held_size(inputs), inputs.observed);
+    let view = ClusterView::of(Inputs { desired, ..inputs }, members);
     let phase = phase(&view);
     let is_healthy = phase == Phase::Running && !maintenance::is_running(&view);
     // Correct the phase for the status: a member that is being defragmented is no reason for `Healing`, and a rollout
@@ -72,6 +72,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
         .or_else(|| shutdown::step(&view))
         .or_else(|| scale_up::add_parallel_learner(&view))
         .or_else(|| promote(&view))
+        .or_else(|| rollout::go_first(&view))
         .or_else(|| step_of(scale_up::next(&view)))
         .or_else(|| step_of(adoption::next(&view)))
         // Moves a member off a node that it shares with another one.

@@ -44,6 +44,8 @@ pub struct Observed {
     pub pod_refusal: Option<PodRefusal>,
     /// Why, and since when, the API server refuses the pod that pulls the new image. It stays set during the retries.
     pub pull_refusal: Option<Refusal>,
+    /// Since when the next new member has lacked room that a member's pod would free with the spec's template.
+    pub kept_out_since: Option<Timestamp>,
     /// Members that share a node.
     pub sharing: Sharing,
 }

@@ -188,6 +188,8 @@ pub struct Rollout {
     pub recreating: Option<u32>,
     /// Why the new image has failed. While this is set, no further member is changed.
     pub stopped: Option<String>,
+    /// The size at which the cluster stays until the rollout ends, because the old pods keep new members out.
+    pub size: Option<usize>,
 }
 
 impl Rollout {

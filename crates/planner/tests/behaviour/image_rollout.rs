@@ -70,6 +70,7 @@ pub(crate) fn new_rollout() -> Rollout {
         again: BTreeSet::new(),
         replaced: BTreeSet::new(),
         recreating: None,
+        size: None,
         stopped: None,
     }
 }

@@ -29,6 +29,8 @@ mod image_rollout;
 #[cfg(test)]
 mod in_place;
 #[cfg(test)]
+mod kept_out;
+#[cfg(test)]
 mod maintenance;
 #[cfg(test)]
 mod mode_rollout;

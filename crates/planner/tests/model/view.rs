@@ -228,6 +228,7 @@ impl View {
             space: self.databases(world, from, unanswered),
             pod_refusal: None,
             pull_refusal: None,
+            kept_out_since: None,
             sharing: Sharing { moves: self.moving, message: None },
         }
     }

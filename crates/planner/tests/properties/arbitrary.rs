@@ -89,6 +89,7 @@ pub(crate) fn contradictory() -> BoxedStrategy<Input> {
                     observed: Observed {
                         pod_refusal: None,
                         pull_refusal: None,
+                        kept_out_since: None,
                         record,
                         pods,
                         volumes,

@@ -72,6 +72,7 @@ fn record() -> impl Strategy<Value = Rollout> {
             to,
             template,
             recreating,
+            size: None,
             began: Timestamp::from_second(NOW - 60).unwrap(),
             attempt: 0,
             backup,

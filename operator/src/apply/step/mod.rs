@@ -119,7 +119,9 @@ impl StepRunner<'_> {
             RecordChange::Adoption(running) => self.record_adoption(running).await,
             RecordChange::AdoptionFinished => self.finish_adoption().await,
             RecordChange::Restore(restore) => Box::pin(self.record_restore(restore)).await,
-            RecordChange::Hibernation(record) => self.record_hibernation(record.as_ref()).await,
+            RecordChange::Hibernation(record) => {
+                Box::pin(self.record_hibernation(record.as_ref())).await
+            }
             RecordChange::InPlace(record) => self.record_in_place(record.as_ref()).await,
             RecordChange::RecoveryCancelled => {
                 self.update_status(|status| status.restore = None).await

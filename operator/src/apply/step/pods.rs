@@ -142,13 +142,14 @@ impl StepRunner<'_> {
         DryRun { client: self.client, cluster: self.cluster, init_image: self.init_image, number }
     }
 
-    /// Fails if an upgrade removes this healthy member first, and Kubernetes would not take a new one in its place.
+    /// Fails if a rollout removes this healthy member first, and Kubernetes would not take a new one in its place.
     pub(crate) async fn try_successor(&self, number: u32) -> Result<(), Error> {
         let observed = &self.current.observed;
         let rollout = observed.record.rollout.as_ref();
         let mut members = self.current.members().into_iter().flat_map(|it| &it.members);
         let is_healthy = members.any(|member| member.number == Some(number) && member.healthy);
-        if !is_healthy || rollout.is_none_or(|it| !it.replaced.contains(&number)) {
+        let makes_room = observed.kept_out_since.is_some();
+        if !is_healthy || rollout.is_none_or(|it| !makes_room && !it.replaced.contains(&number)) {
             return Ok(());
         }
         self.try_in_place_of(number, observed.next_number().unwrap_or(number)).await

@@ -20,7 +20,7 @@ use crate::k8s::is_namespace_ending;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::metrics::{StepResult, step_name};
 use crate::observe::history::History;
-use crate::observe::refused_pods::member_key;
+use crate::observe::refused_pods::{NEW_MEMBER, member_key};
 use crate::status::outcome::StepOutcome;
 
 /// Takes the planned step, if a fresh read confirms it.
@@ -85,6 +85,21 @@ pub async fn take(
     if is_refused {
         Box::pin(free_quota(&decided, ctx)).await;
     }
+    let generation = decided.current.cluster.metadata.generation;
+    let member = member_key(&decided.cluster.desired.template, generation);
+    match (&step, &attempt) {
+        (Step::CreatePod { .. }, Ok(StepOutcome::Refused(why))) => {
+            history.refused_pods.note(NEW_MEMBER, why.clone(), now());
+        }
+        (Step::CreatePod { .. }, Err(error)) if is_refused => {
+            history.refused_pods.note(NEW_MEMBER, PodRefusal::of_pod(error.message()), now());
+        }
+        // The quota has changed, and an earlier refusal would be blamed on the template.
+        (Step::RemoveMember { .. } | Step::CreatePod { .. }, Ok(StepOutcome::Done)) => {
+            history.refused_pods.forget(&[NEW_MEMBER, &member]);
+        }
+        _ => {}
+    }
     ctx.metrics.step(step_name(&step), outcome);
     log(key, &step, &attempt, &decided.plan.message);
     if matches!(attempt, Ok(StepOutcome::Done)) {
@@ -92,8 +107,6 @@ pub async fn take(
     }
     match attempt {
         Ok(StepOutcome::Refused(why)) if !was_refused => {
-            let generation = decided.current.cluster.metadata.generation;
-            let member = member_key(&decided.cluster.desired.template, generation);
             history.refused_pods.note(&member, why.clone(), now());
             // The status gets the message of the next reconcile now, so that it does not change while
             // the operator tries again.

@@ -136,6 +136,7 @@ pub(super) fn rollout(to: &str) -> Rollout {
         again: [].into(),
         replaced: [].into(),
         recreating: Some(3),
+        size: None,
         stopped: None,
     }
 }

@@ -48,6 +48,10 @@ pub struct UpgradeStatus {
     /// Why the upgrade stopped. The upgrade continues only after the version or the pod settings change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
+
+    /// The size at which the cluster stays until all pods are updated, because the old pods leave no room for more members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size: Option<i32>,
 }
 
 /// An image of etcd.

@@ -17,7 +17,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::members::authentication;
-use crate::members::cluster_view::template_for_new_pods;
+use crate::members::cluster_view::{ClusterView, template_for_new_pods};
 use crate::members::revisions::is_interrupted;
 use crate::running::rollout::target;
 use crate::values::desired::Desired;
@@ -34,6 +34,20 @@ const UNSCHEDULABLE_AFTER: SignedDuration = SignedDuration::from_secs(10);
 /// Replaces [`UNSCHEDULABLE_AFTER`] if anti-affinity keeps the pod off a node, because another member's pod may soon
 /// make room.
 const ANTI_AFFINITY_AFTER: SignedDuration = SignedDuration::from_mins(1);
+
+/// Since when a new member has waited for the old pods' room. `None` once a member has left to make room: if that was
+/// in vain, the template has failed, and no other member follows.
+pub(super) fn kept_out_since(view: &ClusterView<'_>) -> Option<Timestamp> {
+    let recreating = view.observed.record.rollout.as_ref().and_then(|rollout| rollout.recreating);
+    view.observed
+        .kept_out_since
+        .filter(|_| recreating.is_none_or(|it| view.numbers().contains(&it)))
+}
+
+/// Whether it has waited for longer than a deleted pod needs to free its room.
+pub(super) fn is_kept_out(view: &ClusterView<'_>) -> bool {
+    kept_out_since(view).is_some_and(|it| view.now.duration_since(it) >= UNSCHEDULABLE_AFTER * 2)
+}
 
 /// A member whose image was changed and which has not come back.
 pub(super) struct ChangedMember<'a> {

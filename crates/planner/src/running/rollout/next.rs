@@ -15,7 +15,7 @@ use crate::members::cluster_view::{ClusterView, has_volume, is_outdated, needs_s
 use crate::members::revisions::{
     MAX_LAG, has_caught_up, has_other_image, is_changing, needs_change, revision, runs_its_image,
 };
-use crate::running::rollout::failure::blocked_by;
+use crate::running::rollout::failure::{blocked_by, is_kept_out};
 use crate::running::rollout::prepare;
 use crate::values::observed::Member;
 use crate::values::plan::{Decision, PlannedStep, RecordChange, Step};
@@ -143,10 +143,14 @@ fn recreate(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> Optio
 /// The member for which the rollout wants a successor now. It stays until that successor votes, unless the successor
 /// needs its node (see `remove_replaced`).
 pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
+    // No successor can be created while the API server refuses new pods. A refusal expires after a minute.
+    due_for_successor(view).filter(|_| view.observed.pod_refusal.is_none())
+}
+
+fn due_for_successor<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let rollout = view.observed.record.rollout.as_ref();
     let rollout = rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?;
-    // No successor can be created while the API server refuses new pods. A refusal expires after a minute.
-    let number = rollout.recreating.filter(|_| view.observed.pod_refusal.is_none())?;
+    let number = rollout.recreating?;
     let old = view.managed().find(|member| member.number == Some(number) && !member.learner)?;
     // A missing member is replaced first. The old members of an adopted etcd would not count toward the size, but
     // there are none, because no rollout begins during an adoption.
@@ -166,11 +170,12 @@ pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
 
 /// Removes the old member when the new one has taken its place.
 ///
-/// With `antiAffinity` the only free node may be the old member's own. Then the old member leaves first, if the others
-/// hold a quorum. A member with a volume never does, because its volume would be deleted while the successor's PVC may
-/// never be bound.
+/// The successor may need the old member's node, or its share of a node or a quota. Then the old member leaves first,
+/// if the others hold a quorum. A member with a volume never does, because its volume would be deleted while the
+/// successor's PVC may never be bound.
 pub(super) fn remove_replaced(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    let old = being_replaced(view)?;
+    let is_kept_out = is_kept_out(view);
+    let old = if is_kept_out { due_for_successor(view) } else { being_replaced(view) }?;
     let is_ready = |member: &Member| has_caught_up(view, member) && !member.learner;
     let mut others = view.all().filter(|member| member.id != old.id);
     let voters = view.voters().count();
@@ -179,8 +184,8 @@ pub(super) fn remove_replaced(view: &ClusterView<'_>) -> Option<PlannedStep> {
     // A voter beyond the size is the successor, unless `spec.size` was lowered. Then a member must leave anyway.
     let why = if voters > view.desired.size {
         "a new member has taken its place"
-    } else if may_leave_first && view.waited_for_node_of_member().is_some() {
-        "the new member cannot be scheduled on another node"
+    } else if may_leave_first && (is_kept_out || view.waited_for_node_of_member().is_some()) {
+        "there is no room for the new member beside it"
     } else {
         return None;
     };

@@ -157,8 +157,8 @@ pub(crate) fn fail_template(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let is_missing = |number: u32| match view.managed().find(|member| member.number == Some(number))
     {
         Some(member) => !view.is_healthy(member),
-        // The pod has no member in etcd.
-        None => !has_full_size || has_ended(number),
+        // The pod has no member in etcd. If the old pods keep it out, their template is the problem.
+        None => !has_full_size && failure::kept_out_since(view).is_none() || has_ended(number),
     };
     let needs_pod = |member: &Member| {
         member.number.is_some_and(|number| needs_pod(view.observed, number, view.now))

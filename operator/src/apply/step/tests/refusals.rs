@@ -151,6 +151,7 @@ async fn an_upgrade_removes_no_healthy_member_whose_successor_is_refused() {
         again: [].into(),
         replaced: [2].into(),
         recreating: None,
+        size: None,
         stopped: None,
     });
     for path in [PODS, CLAIMS] {
