@@ -1,8 +1,9 @@
-//! What a member that is down holds, if its successor cannot be scheduled without that. Pure.
+//! What a member that is down holds, if its successor cannot be scheduled without that.
 //!
 //! The phrases are those of the plugins in `pkg/scheduler/framework/plugins` of Kubernetes.
 
 use std::collections::BTreeMap;
+use std::slice::from_ref;
 use std::sync::Arc;
 
 use api::names::annotations::INSTEAD_OF;
@@ -10,9 +11,11 @@ use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use planner::InTheWay;
 
+use crate::observe::nodes::Nodes;
 use crate::observe::revisions::unschedulable;
 use crate::observe::scheduling::takes;
 use crate::observe::state::ClusterState;
+use crate::observe::volumes::are_closed;
 
 /// The reasons that may end when another pod leaves its node.
 const CROWDED: [&str; 4] =
@@ -30,9 +33,13 @@ pub fn find(current: &ClusterState, nodes: &[Arc<Node>]) -> BTreeMap<u32, InTheW
         let old = current.name.number(pod.annotations().get(INSTEAD_OF)?)?;
         let pending = unschedulable(pod)?;
         let says = |phrases: &[&str]| phrases.iter().any(|phrase| pending.why.contains(phrase));
-        // What the member holds is of no use on a node that would not take its successor.
-        let node = current.last_node(old)?;
-        let is_open = nodes.iter().any(|it| it.name_any() == node && takes(it, pod));
+        // What the member holds is of no use on a node that would not take its successor. On one that has only just come
+        // back, the member is probably starting.
+        let name = current.last_node(old)?;
+        let node = nodes.iter().find(|node| node.name_any() == name);
+        let is_open = node.is_some_and(|node| {
+            takes(node, pod) && !are_closed(from_ref(node), &Nodes::of(from_ref(node)))
+        });
         let is_static =
             |claim: &Arc<PersistentVolumeClaim>| !claim.annotations().contains_key(PROVISIONER);
         let lacks_volume = says(&NO_VOLUME)
@@ -50,13 +57,14 @@ pub fn find(current: &ClusterState, nodes: &[Arc<Node>]) -> BTreeMap<u32, InTheW
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, from_value, json};
+    use serde_json::{from_value, json};
 
     use super::*;
     use crate::observe::state::fixture::state;
 
-    /// The second member is down on a node with this spec, and the scheduler says `why` about its successor.
-    fn held(node: Option<Value>, why: &str, is_provisioned: bool) -> Option<InTheWay> {
+    /// The second member is down on a node that may be cordoned, and has been ready for this many seconds. The scheduler
+    /// says `why` about its successor.
+    fn held(node: Option<(bool, i64)>, why: &str, is_provisioned: bool) -> Option<InTheWay> {
         let mut current = state(&json!({"size": 3}), &json!({}));
         let voter = planner::RecordedMember { voter: true, node: planner::NodeState::Ready };
         current.observed.record.members = (0..3).map(|number| (number, voter.clone())).collect();
@@ -74,35 +82,40 @@ mod tests {
         let annotations = if is_provisioned { json!({PROVISIONER: "csi.test"}) } else { json!({}) };
         let claim = || from_value(json!({"metadata": {"annotations": annotations}})).unwrap();
         current.claims = [(1, claim()), (3, claim())].into();
-        let ready = json!({"conditions": [{"type": "Ready", "status": "True"}]});
-        let node =
-            node.map(|spec| json!({"metadata": {"name": "n1"}, "spec": spec, "status": ready}));
+        let node = node.map(|(is_cordoned, ready_for)| {
+            let since = crate::clock::now() - jiff::SignedDuration::from_secs(ready_for);
+            let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": since});
+            json!({"metadata": {"name": "n1"}, "spec": {"unschedulable": is_cordoned}, "status": {"conditions": [ready]}})
+        });
         let nodes: Vec<Arc<Node>> = node.into_iter().map(|it| from_value(it).unwrap()).collect();
         find(&current, &nodes).get(&1).copied()
     }
 
     #[test]
     fn a_member_is_in_the_way_only_on_a_node_that_would_take_its_successor() {
-        let (open, cordoned) = (|| Some(json!({})), || Some(json!({"unschedulable": true})));
+        let (open, cordoned, just_back) =
+            (Some((false, 3_600)), Some((true, 3_600)), Some((false, 0)));
         let (pod, volume) = (Some(InTheWay::Pod), Some(InTheWay::Volume));
         let apart = |nodes| format!("{nodes} node(s) didn't match pod anti-affinity rules");
         let no_volume = "2 node(s) didn't find available persistent volumes to bind";
         let unbound = "pod has unbound immediate PersistentVolumeClaims";
         for (node, why, is_provisioned, expected) in [
-            (open(), apart(2).as_str(), true, pod),
-            (open(), "1 Insufficient memory, 2 node(s) were unschedulable", true, pod),
-            (open(), "3 node(s) had untolerated taint(s)", true, None),
-            (cordoned(), apart(3).as_str(), true, None),
+            (open, apart(2).as_str(), true, pod),
+            (open, "1 Insufficient memory, 2 node(s) were unschedulable", true, pod),
+            (open, "3 node(s) had untolerated taint(s)", true, None),
+            (cordoned, apart(3).as_str(), true, None),
+            (just_back, apart(3).as_str(), true, None),
+            (just_back, no_volume, false, None),
             (None, apart(3).as_str(), true, pod),
             (None, apart(2).as_str(), true, None),
-            (open(), no_volume, false, volume),
+            (open, no_volume, false, volume),
             (None, no_volume, false, volume),
-            (cordoned(), no_volume, false, None),
-            (open(), "3 node(s) did not have enough free storage", true, volume),
-            (open(), unbound, false, volume),
-            (open(), unbound, true, None),
+            (cordoned, no_volume, false, None),
+            (open, "3 node(s) did not have enough free storage", true, volume),
+            (open, unbound, false, volume),
+            (open, unbound, true, None),
         ] {
-            assert_eq!(held(node.clone(), why, is_provisioned), expected, "{node:?} {why}");
+            assert_eq!(held(node, why, is_provisioned), expected, "{node:?} {why}");
         }
     }
 }

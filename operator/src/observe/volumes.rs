@@ -193,7 +193,7 @@ fn away(hosts: &[Arc<Node>], nodes: &Nodes) -> Option<NodeState> {
 }
 
 /// Whether each of these nodes accepts no pods now, or has only just come back.
-fn are_closed(hosts: &[Arc<Node>], nodes: &Nodes) -> bool {
+pub fn are_closed(hosts: &[Arc<Node>], nodes: &Nodes) -> bool {
     let is_closed = |node: &Arc<Node>| {
         let back = nodes.ready_since(&node.name_any());
         is_cordoned(node) || back.is_some_and(|back| clock::now().duration_since(back) < JUST_BACK)

@@ -71,7 +71,7 @@ async fn a_crashing_member_without_a_successor_returns_once_the_cause_is_gone() 
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_member_keeps_one_of_three_volumes_that_were_made_by_hand() -> Result<()> {
-    Sandbox::run_unaided("by-hand", async |sandbox| {
+    Sandbox::run("by-hand", async |sandbox| {
         let class = volumes_by_hand(sandbox).await?;
         let spec =
             json!({"size": 3, "storage": storage_of(class), "recovery": {"replaceAfter": NEVER}});
