@@ -79,6 +79,14 @@ pub(crate) enum Command {
     /// Run a command that exits when the parent of this process exits.
     #[command(name = "accompany", hide = true)]
     ChildProcess(ChildProcessArgs),
+
+    /// Run a command without the variables that name a proxy.
+    #[command(hide = true)]
+    WithoutProxy {
+        /// The command and its arguments
+        #[arg(last = true, required = true)]
+        command: Vec<std::ffi::OsString>,
+    },
 }
 #[derive(Debug, clap::Args)]
 pub(crate) struct CompletionsArgs {

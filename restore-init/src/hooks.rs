@@ -3,3 +3,4 @@
 pub(crate) mod etcd_version;
 pub(crate) mod install;
 pub(crate) mod pre_stop;
+pub(crate) mod without_proxy;

@@ -35,7 +35,7 @@ use crate::guard::args::GuardArgs;
 use crate::guard::config::Config;
 use crate::guard::{GuardDecision, ownership, startup_probe};
 use crate::hooks::pre_stop::PreStopArgs;
-use crate::hooks::{etcd_version, install, pre_stop};
+use crate::hooks::{etcd_version, install, pre_stop, without_proxy};
 use crate::restore::args::RunArgs;
 
 fn main() -> ExitCode {
@@ -60,6 +60,9 @@ fn main() -> ExitCode {
                 &mut script,
             );
             termination::report_error(std::io::stdout().write_all(&script).map_err(Into::into))
+        }
+        Command::WithoutProxy { command } => {
+            termination::report_error(without_proxy::run(&command))
         }
         Command::ChildProcess(args) => termination::report_error(child_process::run(&args)),
     }

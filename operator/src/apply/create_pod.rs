@@ -6,7 +6,7 @@ use crate::apply::quota::is_exceeded;
 use crate::error::Error;
 use crate::k8s::objects::Objects;
 use crate::k8s::{is_unacceptable, message};
-use crate::resources::compute::ComputeResources;
+use crate::resources::{compute::ComputeResources, no_proxy};
 
 /// Creates a pod, or only asks whether it could be created. Containers for which the spec names no CPU and memory get
 /// these amounts, or none if Kubernetes refuses the pod with them and takes it without.
@@ -43,7 +43,10 @@ pub async fn is_taken(pods: &Objects<Pod>, pod: &Pod) -> bool {
 
 async fn post(pods: &Objects<Pod>, pod: &Pod, dry_run: bool) -> Result<(), Error> {
     let what = "creating a pod";
-    if dry_run { pods.dry_run(pod, what).await } else { pods.create(pod, what).await }.map(drop)
+    // Only a dry run shows what webhooks add.
+    let admitted = pods.dry_run(pod, what).await?;
+    let pod = if no_proxy::is_needed(&admitted) { &no_proxy::add_to(pod.clone()) } else { pod };
+    if dry_run { Ok(()) } else { pods.create(pod, what).await.map(drop) }
 }
 
 #[cfg(test)]

@@ -65,6 +65,14 @@ pub fn was_ready(pod: &Pod) -> bool {
     ready.zip(initialized).is_some_and(|(ready, initialized)| ready > initialized)
 }
 
+/// Whether the pod has been unready for longer than an election or a restart takes.
+pub fn is_long_unready(pod: &Pod) -> bool {
+    let mut conditions = pod.status.iter().flat_map(|it| it.conditions.iter().flatten());
+    conditions.any(|it| it.type_ == "Ready" && it.status == "False")
+        && changed(pod, "Ready")
+            .is_some_and(|at| crate::clock::now().duration_since(at).as_mins() >= 1)
+}
+
 /// When this condition last changed.
 fn changed(pod: &Pod, type_: &str) -> Option<Timestamp> {
     let conditions = pod.status.as_ref()?.conditions.as_ref()?;

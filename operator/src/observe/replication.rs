@@ -4,11 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use etcd::{Endpoint, MemberId, Traffic, leader_traffic};
+use etcd::{MemberId, Traffic, leader_traffic};
 use jiff::{SignedDuration, Timestamp};
 use planner::{Members, PodState};
 
-use crate::observe::etcd::host_port;
 use crate::observe::state::ClusterState;
 
 /// The time between two requests, and before the first. An ordinary restart is over by then.
@@ -168,14 +167,8 @@ fn catch_up(before: Traffic, after: Traffic, to_healthy: Option<u64>) -> u64 {
 
 async fn ask_leader(current: &ClusterState, members: &Members) -> Option<Peers> {
     let leader = members.members.iter().find(|member| Some(member.id) == members.leader)?;
-    let (number, access) = (leader.number?, current.certificates.connections.as_ref()?);
-    let ip = current.pods.get(&number)?.status.as_ref()?.pod_ip.as_ref()?;
-    let scheme = if access.reach.encrypted { "https" } else { "http" };
-    let endpoint = Endpoint {
-        url: format!("{scheme}://{}", host_port(ip, api::names::ports::CLIENT)),
-        server_name: Some(current.name.host_by(number, &access.reach)),
-    };
-    let peers = leader_traffic(&endpoint, access.tls.as_ref(), MemberId(leader.id), TIMEOUT).await;
+    let (endpoint, tls) = current.endpoint(leader.number?)?;
+    let peers = leader_traffic(&endpoint, tls, MemberId(leader.id), TIMEOUT).await;
     if peers.is_none() {
         tracing::debug!(url = %endpoint.url, "no metrics from the leader");
     }

@@ -6,21 +6,22 @@ pub(crate) mod fixture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::names::annotations::INSTEAD_OF;
+use api::names::annotations::{INSTEAD_OF, TEMPLATE};
 use api::names::labels::{self, COMPONENT_MEMBER as MEMBER};
 use api::resources::{Cluster, EtcdRestore, status::Downtime};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::names::ClusterName;
-use planner::{Healing, MemberPod, Members, Observed, PodState, TlsMode};
+use planner::{Healing, MemberPod, Members, NodeState, Observed, PodState, TlsMode};
 
 use crate::certificates::cache::Certificates;
 use crate::observe::copy_source::CopySource;
-use crate::observe::etcd::EtcdState;
+use crate::observe::etcd::{EtcdState, host_port};
 use crate::observe::volumes::{
     MemberVolumes, asks_for_another_size, is_unscheduled, needs_remount,
 };
 use crate::observe::{containers, failed_restore, pods};
+use crate::resources::no_proxy;
 use crate::resources::placement::NodeLimits;
 use crate::resources::pod::template;
 use crate::spec::ValidatedCluster;
@@ -92,6 +93,16 @@ impl ClusterState {
             .or_else(recorded)
     }
 
+    /// How the operator reaches this member's client port.
+    pub fn endpoint(&self, number: u32) -> Option<(etcd::Endpoint, Option<&etcd::Tls>)> {
+        let access = self.certificates.connections.as_ref()?;
+        let ip = self.pods.get(&number)?.status.as_ref()?.pod_ip.as_ref()?;
+        let scheme = if access.reach.encrypted { "https" } else { "http" };
+        let url = format!("{scheme}://{}", host_port(ip, api::names::ports::CLIENT));
+        let server_name = Some(self.name.host_by(number, &access.reach));
+        Some((etcd::Endpoint { url, server_name }, access.tls.as_ref()))
+    }
+
     /// Whether a member refuses the operator's user, or asks for one.
     pub fn refuses_operator(&self) -> bool {
         self.observed.pods.values().any(|pod| matches!(pod.state, PodState::AuthRequired { .. }))
@@ -138,6 +149,7 @@ impl ClusterState {
             let claim = self.claims.get(number).map(Arc::as_ref);
             let is_outdated = pods::is_outdated(pod, &template(next, init_image))
                 || failed_restore::is_outdated(pod, claim, cluster, &self.observed.record)
+                || self.is_stuck_on_proxy(pod, &template(next, init_image))
                 || has_old_volume_size
                 // A member whose disk is full cannot wait for its turn in a rollout.
                 || pods::is_down(pod) && needs_remount(claim, pod) == Some(true)
@@ -148,6 +160,21 @@ impl ClusterState {
             }
         }
         observed
+    }
+
+    /// Whether this pod is older than the `template`, still lets etcd use a proxy, and does not work. A member with data
+    /// restarts only if all others can come back, because it would not report its revision to a recovery afterwards.
+    fn is_stuck_on_proxy(&self, pod: &Pod, template: &str) -> bool {
+        let can_return = |number| {
+            let pod = self.observed.pods.get(number);
+            self.claims.contains_key(number)
+                && pod.is_some_and(|it| !matches!(it.node, NodeState::Away(_) | NodeState::Gone))
+        };
+        no_proxy::is_needed(pod)
+            && pod.annotations().get(TEMPLATE).is_none_or(|made_from| made_from != template)
+            && (pods::is_down(pod) && !pods::is_marked(pod)
+                || containers::is_long_unready(pod)
+                    && self.observed.record.members.keys().all(can_return))
     }
 }
 
@@ -180,9 +207,11 @@ pub fn without_service_labels<'a>(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{from_value, json};
 
     use super::*;
+    use crate::observe::pods::fixture::{container, exited, pod, running, waiting};
+    use crate::spec::validate;
 
     #[test]
     fn a_pod_that_old_rules_must_not_count_gets_its_label_once_it_has_a_node() {
@@ -198,5 +227,39 @@ mod tests {
                 assert_eq!(is_due, node.is_some(), "{name}");
             }
         }
+    }
+
+    #[test]
+    fn only_a_pod_that_is_stuck_on_a_proxy_and_can_return_is_recreated_for_it() {
+        let is_recreated = |etcd: &serde_json::Value, edit: &dyn Fn(&mut Pod), has_volume: bool| {
+            let member = json!({"name": "kv-0003", "role": "Follower", "health": "Healthy"});
+            let status = json!({"served": true, "memberStatuses": [member]});
+            let mut current = fixture::state(&json!({"size": 3}), &status);
+            let guard = container("guard", &exited(0), &json!({}));
+            let mut pod = pod("Running", &guard, &container("etcd", etcd, &exited(1)));
+            let with_proxy =
+                json!({"name": "etcd", "command": ["etcd"], "env": [{"name": "HTTP_PROXY"}]});
+            pod.spec = from_value(json!({"containers": [with_proxy]})).unwrap();
+            edit(&mut pod);
+            current
+                .observed
+                .pods
+                .insert(3, pods::read(&pod, &current.name, NodeState::Ready, true));
+            current.pods.insert(3, Arc::new(pod));
+            current.claims.extend(has_volume.then(|| (3, Arc::default())));
+            let cluster = validate(&current.cluster);
+            current.with_outdated_pods(&cluster, "guard:1")[&3].state == PodState::Outdated
+        };
+        let crashing = waiting("CrashLoopBackOff");
+        let unmarked = |pod: &mut Pod| drop(pod.annotations_mut().remove("etcd.coreos.com/served"));
+        assert!(is_recreated(&crashing, &unmarked, false), "it never joined");
+        assert!(is_recreated(&running(), &|_| (), true), "it has been unready for long");
+        assert!(!is_recreated(&running(), &|_| (), false), "its data is in the pod");
+        let ready = |pod: &mut Pod| {
+            pod.status.as_mut().unwrap().conditions.as_mut().unwrap()[1].status = "True".into();
+        };
+        assert!(!is_recreated(&running(), &ready, true), "it is healthy");
+        let direct = |pod: &mut Pod| *pod = no_proxy::add_to(pod.clone());
+        assert!(!is_recreated(&running(), &direct, true), "it has another problem");
     }
 }

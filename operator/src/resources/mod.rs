@@ -8,6 +8,7 @@ pub mod etcd_container;
 pub mod image_pull;
 pub mod member_start;
 pub mod mounts;
+pub mod no_proxy;
 pub mod node_probe;
 pub mod owner;
 pub mod placement;

@@ -16,3 +16,4 @@ mod misbehaving;
 mod mixed_schemes;
 mod ownership;
 mod states;
+mod without_proxy;

@@ -27,6 +27,7 @@ mod healing;
 mod hibernation;
 mod idle;
 mod in_place;
+mod injected_proxy;
 mod installation;
 mod kept;
 mod kept_out;
