@@ -53,7 +53,7 @@ pub use refusal::refusal;
 pub use snapshot::{SNAPSHOT_DIGEST_BYTES, SnapshotStream};
 pub use status::{Alarm, AlarmKind, FREEZE, MemberStatus};
 pub use tls::{Tls, TlsError};
-pub use traffic::{Traffic, leader_traffic};
+pub use traffic::{Traffic, auth_revision, leader_traffic};
 pub use user::User;
 pub use v2::{find_v2_keys, has_v2_keys};
 pub use watch::{AuthState, KeyChange, MAX_BEHIND, Moment, Revision, Watch, WatchEnd};

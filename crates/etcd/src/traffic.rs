@@ -1,4 +1,4 @@
-//! The Raft traffic between a leader and its peers. etcd reports it only in its metrics.
+//! What etcd reports only in its metrics, such as the Raft traffic between a leader and its peers.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -30,6 +30,12 @@ pub async fn leader_traffic(
     limit: Duration,
 ) -> Option<BTreeMap<MemberId, Traffic>> {
     parse(&http::get(endpoint, tls, "/metrics", limit).await?.text, leader)
+}
+
+/// The member's revision of users and roles. Unlike `auth status`, this needs no quorum and no login.
+pub async fn auth_revision(endpoint: &Endpoint, tls: Option<&Tls>, limit: Duration) -> Option<u64> {
+    let metrics = http::get(endpoint, tls, "/metrics", limit).await?.text;
+    metrics.split_once("\netcd_debugging_auth_revision ")?.1.split_once('\n')?.0.parse().ok()
 }
 
 fn parse(metrics: &str, leader: MemberId) -> Option<BTreeMap<MemberId, Traffic>> {

@@ -76,13 +76,14 @@ pub use members::deadline::{Exception, MOST_FAILED_JOINS, Prospect, REPLAY_TIME}
 pub use members::descriptions::list;
 pub use members::quorum_loss::{approval, is_all_lost};
 pub use members::revisions::MAX_LAG;
+pub use recovering::last_resort::last_resort;
 pub use recovering::recovery::recovery_needs_approval;
 pub use running::outlook::prospects;
 pub use running::rollout::{image_for_new_pods, rollout_problem, version_refusal};
 pub use running::rollout::{refusal_needs_user, rollout_needs_user};
 pub use running::shutdown::must_keep_running;
 pub use values::backups::{
-    Archive, BackupRef, DataPosition, OrderRetry, OrderState, OrderStep, RestoreSource,
+    Archive, BackupRef, DataPosition, OrderRetry, OrderState, OrderStep, ReadBack, RestoreSource,
     UnusableBackup,
 };
 pub use values::circumstances::{Circumstances, InPlace, UnusableCertificates};

@@ -120,6 +120,8 @@ pub async fn decide(
     Box::pin(healing::observe(&mut current, &mut cluster, ctx, history)).await?;
     let may_run = Box::pin(evidence::collect(&current, &cluster, ctx, history)).await?;
     may_run.add_to(&mut current.observed, now());
+    let reading = history.store_reader.read(&current, &cluster, &ctx.backup.watches);
+    current.observed.read_back = Box::pin(reading).await;
 
     let running = Box::pin(adoption::find(client, &current, &cluster, caches)).await;
     let adoption_obstacle = running.clone().and_then(Result::err);

@@ -76,7 +76,7 @@ pub fn narrow(
 }
 
 /// Until the sidecar has listed the store, the condition counts.
-fn has_diverged(current: &ClusterState, seen: &SidecarReport) -> bool {
+pub fn has_diverged(current: &ClusterState, seen: &SidecarReport) -> bool {
     if let Some(report) = seen.status.as_ref().filter(|it| !it.unlisted) {
         return report.diverged.is_some();
     }

@@ -18,6 +18,7 @@ use crate::observe::old_etcd::OldEtcd;
 use crate::observe::outages::Outages;
 use crate::observe::progress_clock::ProgressClock;
 use crate::observe::raft_snapshots::RaftSnapshots;
+use crate::observe::read_back::StoreReader;
 use crate::observe::refused_pods::RefusedPods;
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::refused_writes::RefusedWrites;
@@ -52,6 +53,8 @@ pub struct History {
     pub pinned_backup: BackupPin,
     /// The same for a backup that the cluster's own sidecar will serve.
     pub needed_backup: BackupPin,
+    /// What is read back in place of a survivor's backup.
+    pub store_reader: StoreReader,
     /// What the last check for `spec.restore.ifNoBackup` has left to do.
     pub start: StartCheck,
     /// What the sidecar has said about later data.

@@ -53,6 +53,7 @@ pub mod pod_shutdown;
 pub mod pods;
 pub mod progress_clock;
 pub mod raft_snapshots;
+pub mod read_back;
 pub mod record;
 pub mod refused_pods;
 pub mod refused_sizes;
@@ -184,6 +185,7 @@ pub async fn read(
         source: RestoreSource::None,
         running: None,
         still_running: BTreeSet::new(),
+        read_back: None,
         pod_refusal: None,
         pull_refusal: None,
         kept_out_since: None,

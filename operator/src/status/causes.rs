@@ -323,6 +323,7 @@ impl Situation<'_> {
             || self.current.observed.archive == Archive::NoPolicy
             || recovery_needs_approval(&self.cluster.desired, &self.current.observed)
             || self.must_choose_history
+            || self.current.observed.read_back.is_some() && self.plan.question.is_some()
     }
 
     /// A restore in place goes back by itself, and any other is retried after a change of the spec.

@@ -108,6 +108,7 @@ fn reason_of(record: &Restore, before: &Record) -> (bool, &'static str) {
         }
         (planner::RestoreStage::Saving { .. }, _) => (true, "SnapshotRepeated"),
         (planner::RestoreStage::Restoring { .. }, _) if chose => (false, "NewerBackupFound"),
+        (planner::RestoreStage::Restoring { saved: None, .. }, _) => (false, "RestoreBegun"),
         (planner::RestoreStage::Restoring { .. }, _) => (false, "SurvivorSaved"),
     }
 }
@@ -289,9 +290,14 @@ mod tests {
     #[test]
     fn each_record_of_a_restore_has_its_event() {
         let begun = Record { recoveries: 1, ..Record::default() };
+        let mut saved = record(planner::RestoreCause::Recovery(1), &[]);
+        if let planner::RestoreStage::Restoring { backup, saved } = &mut saved.stage {
+            *saved = Some(backup.clone());
+        }
         for (record, before, expected) in [
             (record(planner::RestoreCause::Recovery(1), &[]), &Record::default(), "RecoveryBegun"),
-            (record(planner::RestoreCause::Recovery(1), &[]), &begun, "SurvivorSaved"),
+            (record(planner::RestoreCause::Recovery(1), &[]), &begun, "RestoreBegun"),
+            (saved, &begun, "SurvivorSaved"),
             (record(planner::RestoreCause::Recovery(1), &["a"]), &begun, "BackupRefused"),
             (record(planner::RestoreCause::Manual, &[]), &Record::default(), "RestoreBegun"),
         ] {

@@ -6,6 +6,7 @@ mod parallel;
 mod rare_cases;
 mod repeated_loss;
 mod storage_class;
+mod without_login;
 
 use std::time::Duration;
 

@@ -92,5 +92,6 @@ pub(super) async fn check(
     });
     let notes = plan.inexact.iter().chain(warnings.map(|it| &it.text)).cloned();
     let message = std::iter::once(plan.to_string()).chain(notes).collect::<Vec<_>>().join("; ");
-    json(StatusCode::OK, &CheckedPoint { point: plan.point(), message })
+    let auth_revision = plan.manifest.auth_revision.valid().copied();
+    json(StatusCode::OK, &CheckedPoint { point: plan.point(), message, auth_revision })
 }

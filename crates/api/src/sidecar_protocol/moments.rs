@@ -30,4 +30,7 @@ pub struct CheckedPoint {
     pub point: RestorePoint,
     /// The same in words, with anything that differs from the request.
     pub message: String,
+    /// The revision of the backup's users and roles, if its authentication is on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auth_revision: Option<u64>,
 }

@@ -1,13 +1,16 @@
-//! What a leader reports about its peers.
+//! What a member reports in its metrics.
 
-use etcd::{Endpoint, Traffic, leader_traffic};
+use etcd::{Endpoint, Traffic, User, auth_revision, leader_traffic};
 use testbed::{
     cluster::{Cluster, TIMEOUTS},
     programs::Version,
     until,
 };
 
-testbed::on_each_version!(the_leader_hears_from_a_healthy_follower_and_not_from_a_frozen_one);
+testbed::on_each_version!(
+    the_leader_hears_from_a_healthy_follower_and_not_from_a_frozen_one,
+    the_revision_of_the_users_needs_no_login_and_no_quorum,
+);
 
 /// The answers to about ten heartbeats.
 const SOME_HEARTBEATS: u64 = 400;
@@ -41,4 +44,20 @@ async fn the_leader_hears_from_a_healthy_follower_and_not_from_a_frozen_one(vers
         (is_heard && now[0].sent > before[0].sent).then_some(())
     })
     .await;
+}
+
+async fn the_revision_of_the_users_needs_no_login_and_no_quorum(version: Version) {
+    let mut cluster = Cluster::start(version, 3).await;
+    let endpoint = Endpoint { url: cluster.members[0].place.client_url.clone(), server_name: None };
+    let read = async || auth_revision(&endpoint, None, TIMEOUTS.read).await;
+    assert_eq!(read().await, Some(1));
+    let member = cluster.client(0).await;
+    member.set_user(&User::new("root", "plum")).await.unwrap();
+    member.grant_role("root", "root").await.unwrap();
+    let revision = member.auth_state().await.unwrap().revision;
+    member.enable_authentication().await.unwrap();
+    cluster.members[1].kill();
+    cluster.members[2].kill();
+    assert!(revision > 1);
+    assert_eq!(read().await, Some(revision));
 }

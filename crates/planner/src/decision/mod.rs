@@ -4,7 +4,7 @@ mod without_certificates;
 
 use jiff::Timestamp;
 
-use crate::recovering::{no_quorum, recovery, restore};
+use crate::recovering::{last_resort, no_quorum, recovery, restore};
 use crate::running::serving;
 use crate::starting::{adoption, create};
 use crate::stopping::hibernation::{self, Purpose};
@@ -48,7 +48,8 @@ pub fn plan(
     }
     // `certificates` is set if some are unusable. `limit` then allows only the steps that are safe without them.
     let Some(certificates) = &circumstances.certificates else {
-        return recovery::with_question(inputs, plan);
+        return last_resort::plan(inputs, &plan)
+            .unwrap_or_else(|| recovery::with_question(inputs, plan));
     };
     // No recovery begins meanwhile, whatever is approved.
     plan.question = None;

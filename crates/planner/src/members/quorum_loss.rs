@@ -151,6 +151,14 @@ impl QuorumLoss {
             .max_by_key(|survivor| (survivor.position, survivor.is_voter, Reverse(survivor.number)))
     }
 
+    /// The survivors that are not being deleted. For one without a pod, its volume decides.
+    pub(crate) fn staying(&self, observed: &Observed) -> impl Iterator<Item = &Survivor> {
+        self.survivors.iter().filter(|it| match observed.pods.get(&it.number) {
+            Some(pod) => !pod.is_about_to_end(),
+            None => observed.volumes.get(&it.number).is_none_or(|volume| !volume.terminating),
+        })
+    }
+
     /// The survivors without a known position: they do not answer, or still see a leader.
     pub(crate) fn unreachable(&self) -> impl Iterator<Item = u32> {
         self.survivors

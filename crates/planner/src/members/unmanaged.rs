@@ -105,17 +105,21 @@ pub(crate) struct Approval {
     pub(crate) managed: Option<String>,
     /// The unmanaged members that it declares lost.
     unmanaged: BTreeSet<u64>,
+    /// The entries with an `@`, each of which gives up the data of a survivor.
+    pub(crate) survivors: Vec<String>,
 }
 
 impl Approval {
     pub(crate) fn of(desired: &Desired) -> Self {
         let names = || desired.approved.iter().flat_map(|all| all.split(',')).map(str::trim);
-        let managed: Vec<&str> =
-            names().filter(|name| parse_unmanaged_id(name).is_none()).collect();
+        let managed: Vec<&str> = names()
+            .filter(|name| parse_unmanaged_id(name).is_none() && !name.contains('@'))
+            .collect();
         let is_annotated = desired.approved.is_some();
         Self {
             managed: is_annotated.then(|| managed.join(",")),
             unmanaged: names().filter_map(parse_unmanaged_id).collect(),
+            survivors: names().filter(|name| name.contains('@')).map(str::to_owned).collect(),
         }
     }
 }

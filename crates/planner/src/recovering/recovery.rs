@@ -137,7 +137,7 @@ fn unmanaged_question(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<Question>
     })
 }
 
-fn gone_names(desired: &Desired, loss: &QuorumLoss) -> impl Iterator<Item = String> {
+pub(crate) fn gone_names(desired: &Desired, loss: &QuorumLoss) -> impl Iterator<Item = String> {
     loss.gone.iter().map(|number| desired.cluster.member(*number))
 }
 
@@ -292,7 +292,7 @@ fn without_backup(observed: &Observed, message: &str) -> Plan {
 
 /// Returns the step that records the recovery, and the number of the member that it will create. `None` if the numbers
 /// are used up.
-fn record_recovery(observed: &Observed, stage: RestoreStage) -> Option<(Step, u32)> {
+pub(crate) fn record_recovery(observed: &Observed, stage: RestoreStage) -> Option<(Step, u32)> {
     let first = observed.next_number()?;
     let cause = RestoreCause::Recovery(observed.record.recoveries.saturating_add(1));
     let mut refused = refused_ids(observed);
@@ -304,7 +304,7 @@ fn record_recovery(observed: &Observed, stage: RestoreStage) -> Option<(Step, u3
 }
 
 /// The IDs of the backups that the recorded recovery could not restore, or has skipped as unusable.
-fn refused_ids(observed: &Observed) -> BTreeSet<String> {
+pub(crate) fn refused_ids(observed: &Observed) -> BTreeSet<String> {
     observed.record.restore.as_ref().map_or_default(|restore| restore.refused.clone())
 }
 

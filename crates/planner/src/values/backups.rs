@@ -26,6 +26,19 @@ pub enum Archive {
     },
 }
 
+/// The stored data that the sidecar has read and found intact, because a survivor cannot be backed up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReadBack {
+    /// The ID of the backup.
+    pub backup: String,
+    /// The revision that it reaches with the change log.
+    pub revision: i64,
+    /// It is of the survivors' etcd cluster, whose history has not diverged.
+    pub is_comparable: bool,
+    /// The survivors whose users and roles have not changed since the backup.
+    pub has_users_of: BTreeSet<u32>,
+}
+
 /// A backup, pinned by the digest of its manifest.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct BackupRef {
@@ -191,6 +204,15 @@ impl Archive {
         match self {
             Self::Known { backups, .. } => backups,
             Self::NoPolicy | Self::Unknown(_) => &[],
+        }
+    }
+
+    /// Why the last attempt of the order has failed.
+    pub fn failure(&self) -> Option<&str> {
+        match self {
+            Self::Known { order: OrderState::Failed { why, .. }, .. } => Some(why),
+            Self::Known { order: OrderState::Pending { why }, .. } => why.as_deref(),
+            _ => None,
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use crate::values::backups::{Archive, DataPosition, RestoreSource};
+use crate::values::backups::{Archive, DataPosition, ReadBack, RestoreSource};
 use crate::values::databases::DatabaseState;
 use crate::values::node::NodeState;
 use crate::values::record::{Record, RunningCluster};
@@ -32,6 +32,8 @@ pub struct Observed {
     pub has_traces: bool,
     /// The backups, as the sidecar lists them.
     pub archive: Archive,
+    /// What could be restored in place of a survivor that cannot be backed up.
+    pub read_back: Option<ReadBack>,
     /// The backup from which a new cluster gets its data.
     pub source: RestoreSource,
     /// The running etcd cluster that a new Cluster takes over, or why it cannot. None if it was not asked for.

@@ -123,6 +123,12 @@ pub struct Restore {
     pub refused: BTreeSet<String>,
 }
 
+impl Restore {
+    pub(crate) fn is_saving(&self) -> bool {
+        matches!(self.stage, RestoreStage::Saving { .. })
+    }
+}
+
 /// Why data is restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RestoreCause {
@@ -136,7 +142,7 @@ pub enum RestoreCause {
 /// The stage of a restore.
 ///
 /// Old members are deleted during `Restoring`. That needs no stage of its own, because each deletion is decided anew:
-/// a member that still has data is deleted only while a backup holds all of it.
+/// a member that still has data is deleted only while the store holds all of it, or the user has given it up.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[expect(clippy::large_enum_variant, reason = "there is at most one in a cluster")]
 pub enum RestoreStage {
@@ -151,7 +157,7 @@ pub enum RestoreStage {
     Restoring {
         /// That backup.
         backup: BackupRef,
-        /// The backup of the survivor's data. Without it no survivor is deleted.
+        /// The backup of the survivor's data. Without it only `recovering::last_resort` deletes a survivor.
         saved: Option<BackupRef>,
     },
 }

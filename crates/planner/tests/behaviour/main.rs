@@ -31,6 +31,8 @@ mod in_place;
 #[cfg(test)]
 mod kept_out;
 #[cfg(test)]
+mod last_resort;
+#[cfg(test)]
 mod maintenance;
 #[cfg(test)]
 mod mode_rollout;

@@ -220,6 +220,7 @@ impl View {
             leaderless: self.leaderless(world, unanswered),
             volumes: self.volumes.iter().map(|(&number, it)| (number, volume(*it))).collect(),
             still_running: [].into(),
+            read_back: None,
             has_traces: false,
             archive,
             source: self.source(world),

@@ -87,6 +87,7 @@ pub(crate) fn contradictory() -> BoxedStrategy<Input> {
                 Input {
                     desired,
                     observed: Observed {
+                        read_back: None,
                         pod_refusal: None,
                         pull_refusal: None,
                         kept_out_since: None,

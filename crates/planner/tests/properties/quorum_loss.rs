@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use planner::{
     Archive, BackupRef, DataPosition, Member, Members, Membership, NodeState, OrderState, PodRole,
-    PodState, QuorumLossPolicy, Restore, RestoreCause, RestoreSource, RestoreStage, UnusableBackup,
+    PodState, QuorumLossPolicy, ReadBack, Restore, RestoreCause, RestoreSource, RestoreStage,
+    UnusableBackup,
 };
 use proptest::collection::{btree_set, vec};
 use proptest::option;
@@ -107,8 +108,28 @@ fn member_loss() -> impl Strategy<Value = MemberLoss> {
     ]
 }
 
-/// A recovery, or a cluster that needs one.
+/// A recovery, or a cluster that needs one. In some, the newest backup was read back, and the question was answered.
 pub(crate) fn quorum_lost() -> BoxedStrategy<Input> {
+    let read = (0..3i64, prop::bool::weighted(0.8), btree_set(0..5u32, 0..5), any::<bool>());
+    (before_reading(), option::weighted(0.4, read))
+        .prop_map(|(mut input, read)| {
+            let newest = input.observed.archive.backups().iter().max_by_key(|it| it.revision);
+            let Some((newest, (logged, is_comparable, has_users_of, answers))) = newest.zip(read)
+            else {
+                return input;
+            };
+            let (backup, revision) = (newest.id.clone(), newest.revision + logged);
+            input.observed.read_back =
+                Some(ReadBack { backup, revision, is_comparable, has_users_of });
+            if let Some(asked) = input.plan().question.filter(|_| answers) {
+                input.desired.approved = Some(asked.approval);
+            }
+            input
+        })
+        .boxed()
+}
+
+fn before_reading() -> BoxedStrategy<Input> {
     let unmanaged = option::weighted(0.2, (arbitrary::unmanaged(), any::<bool>()));
     let approval = (prop::bool::weighted(0.3), any::<bool>(), unmanaged);
     let seed = option::weighted(0.6, (pod_state(), any::<bool>(), answer(), any::<bool>()));

@@ -96,6 +96,35 @@ fn survivors(input: &Input) -> BTreeSet<u32> {
     recorded.chain(others).chain(volumes).collect()
 }
 
+/// Whether this backup was read back, and either the store has all data of this survivor or the user has given it up.
+fn is_replaced_by(input: &Input, number: u32, backup: &BackupRef) -> bool {
+    let Some(read) = input.observed.read_back.as_ref().filter(|read| read.backup == backup.id)
+    else {
+        return false;
+    };
+    let is_stored = input.observed.leaderless.get(&number).is_some_and(|held| {
+        let has_users = read.has_users_of.contains(&number)
+            || backup.applied.is_some_and(|applied| held.applied <= applied);
+        read.is_comparable && held.revision <= read.revision && has_users
+    });
+    let answer = format!("{}@{}.", input.desired.cluster.member(number), read.revision);
+    is_stored || input.desired.approved.as_ref().is_some_and(|it| it.contains(&answer))
+}
+
+/// The survivors that are not being deleted already, and that this backup does not replace.
+fn irreplaceable(input: &Input, backup: &BackupRef) -> BTreeSet<u32> {
+    let observed = &input.observed;
+    let is_leaving = |number: &u32| match observed.pods.get(number) {
+        Some(pod) => pod.terminating,
+        None => observed.volumes.get(number).is_some_and(|volume| volume.terminating),
+    };
+    let mut all = survivors(input);
+    all.retain(|it| {
+        observed.read_back.is_none() || !is_leaving(it) && !is_replaced_by(input, *it, backup)
+    });
+    all
+}
+
 pub(crate) const RULES: &[Rule] = rules![
     no_recovery_begins_without_evidence,
     a_message_that_asks_has_a_question_which_its_answer_ends,
@@ -140,7 +169,8 @@ fn a_recovery_that_needs_a_person_begins_only_with_the_approval_of_this_loss(
         let names: Vec<String> =
             lost.iter().map(|number| input.desired.cluster.member(*number)).collect();
         let approved = input.desired.approved.clone().unwrap_or_default();
-        let managed = approved.split(',').filter(|name| !name.starts_with("foreign-"));
+        let managed =
+            approved.split(',').filter(|name| !name.starts_with("foreign-") && !name.contains('@'));
         prop_assert_eq!(managed.collect::<Vec<_>>().join(","), names.join(","));
     }
     Ok(())
@@ -171,8 +201,8 @@ fn nothing_is_deleted_or_restored_while_unmanaged_members_may_hold_data(
     Ok(())
 }
 
-/// Rule 5: of the survivors that report their position, the one with the most data is saved. No backup is restored
-/// instead.
+/// Rule 5: of the survivors that report their position, the one with the most data is saved. A backup is restored
+/// instead only if it replaces all of them.
 fn the_fullest_survivor_is_saved(input: &Planned) -> TestCaseResult {
     let Some(restore) = begun(input) else { return Ok(()) };
     let left = survivors(input);
@@ -184,7 +214,7 @@ fn the_fullest_survivor_is_saved(input: &Planned) -> TestCaseResult {
             prop_assert_eq!(Some(&input.observed.leaderless[&survivor]), positions.iter().max());
         }
         RestoreStage::Restoring { backup, saved } => {
-            prop_assert!(left.is_empty() && saved.is_none());
+            prop_assert!(irreplaceable(input, &backup).is_empty() && saved.is_none());
             prop_assert!(listed(input).contains(&backup) || is_origin(input, &backup));
         }
     }
@@ -202,16 +232,21 @@ fn no_survivor_is_deleted_before_all_its_data_is_stored(input: &Planned) -> Test
         prop_assert!(!input.observed.pods[&number].marked);
         return Ok(());
     }
+    prop_assert!(is_lost(input), "no evidence");
+    prop_assert!(unmanaged(input).is_empty(), "an unmanaged member may hold more");
+    if let RestoreStage::Restoring { backup, .. } = &restore.stage
+        && listed(input).iter().any(|it| it.id == backup.id && irreplaceable(input, it).is_empty())
+    {
+        return Ok(());
+    }
     let RestoreStage::Restoring { saved: Some(saved), .. } = &restore.stage else {
         return Err(TestCaseError::fail("nothing was saved"));
     };
-    prop_assert!(is_lost(input), "no evidence");
     // The status of an earlier release has no index of the log, so that alone may differ.
     let without_index = |backup: &BackupRef| BackupRef { applied: None, ..backup.clone() };
     let is_saved = |backup| without_index(backup) == without_index(saved);
     prop_assert!(listed(input).iter().any(is_saved), "not in the archive");
     prop_assert!(is_in(input.observed.leaderless[&number], saved));
-    prop_assert!(unmanaged(input).is_empty(), "an unmanaged member may hold more");
     Ok(())
 }
 
@@ -388,6 +423,9 @@ fn a_message_that_asks_has_a_question_which_its_answer_ends(input: &Planned) -> 
         return Ok(());
     };
     let answered = planner::Desired { approved: Some(asked.approval), ..input.desired.clone() };
-    prop_assert_eq!(ask(&answered), None);
+    // Whether the survivors may be given up is asked once no unmanaged member can hold their data.
+    let is_next =
+        |next: &planner::Question| !unmanaged(input).is_empty() && next.approval.contains('@');
+    prop_assert_eq!(ask(&answered).filter(|next| !is_next(next)), None);
     Ok(())
 }

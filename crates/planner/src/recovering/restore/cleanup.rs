@@ -89,8 +89,7 @@ fn why_not_listed(archive: &Archive, saved: &BackupRef) -> Option<String> {
 /// Whether the store no longer has the backup `saved`, while a survivor that is not being deleted holds all of its data
 /// (`is_in`), so that the data must be stored again.
 fn is_to_be_saved_again(observed: &Observed, loss: &QuorumLoss, saved: &BackupRef) -> bool {
-    let is_being_deleted = |number| is_being_deleted(observed, number);
-    let mut staying = loss.survivors.iter().filter(|survivor| !is_being_deleted(survivor.number));
+    let mut staying = loss.staying(observed);
     let is_gone =
         matches!(observed.archive, Archive::Known { .. }) && !observed.archive.holds(saved);
     is_gone && staying.any(|survivor| survivor.position.is_some_and(|held| saved.is_in(held)))
@@ -102,8 +101,7 @@ fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &Bac
     let inputs = restoring.inputs;
     let Inputs { desired, observed, .. } = inputs;
     let wait = |message| Plan::wait(Phase::Recovering, Requeue::Later, message);
-    let is_being_deleted = |number| is_being_deleted(observed, number);
-    let staying = || loss.survivors.iter().filter(|survivor| !is_being_deleted(survivor.number));
+    let staying = || loss.staying(observed);
     let unreachable =
         staying().filter(|survivor| survivor.position.is_none()).map(|survivor| survivor.number);
     let unreachable: Vec<u32> = unreachable.collect();
@@ -145,13 +143,6 @@ fn finish_cleanup(restoring: RestoreContext<'_>) -> Option<Plan> {
     let name = restoring.inputs.desired.cluster.member(number);
     let message = format!("waiting until pod {name} is gone");
     Some(Plan::wait(restoring.phase(), Requeue::Soon, message))
-}
-
-/// Whether the member's pod is about to end or, if it has none, its volume is being deleted.
-fn is_being_deleted(observed: &Observed, number: u32) -> bool {
-    let volume = observed.volumes.get(&number);
-    let pod = observed.pods.get(&number).map(MemberPod::is_about_to_end);
-    pod.unwrap_or_else(|| volume.is_some_and(|volume| volume.terminating))
 }
 
 /// Deletes a volume without data that no pod uses, also that of an earlier first member.
