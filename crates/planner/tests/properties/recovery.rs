@@ -422,6 +422,12 @@ fn a_message_that_asks_has_a_question_which_its_answer_ends(input: &Planned) -> 
         prop_assert!(keeps_old_members || !message.contains("kubectl etcd resolve"), "{}", message);
         return Ok(());
     };
+    if asked.subject == planner::Subject::Volume {
+        let mut answered = Input::clone(input);
+        answered.healing.volume_given_up = input.desired.cluster.number(&asked.approval);
+        prop_assert_ne!(answered.plan().question, Some(asked));
+        return Ok(());
+    }
     let answered = planner::Desired { approved: Some(asked.approval), ..input.desired.clone() };
     // Whether the survivors may be given up is asked once no unmanaged member can hold their data.
     let is_next =
