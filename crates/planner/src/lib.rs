@@ -70,7 +70,7 @@ mod stopping;
 mod values;
 
 pub use decision::plan;
-pub use members::clock::{Clock, Downtime, Stage};
+pub use members::clock::{Clock, Downtime, Restart, Stage};
 pub use members::cluster_view::template_for_new_pods;
 pub use members::deadline::{Exception, MOST_FAILED_JOINS, Prospect, REPLAY_TIME};
 pub use members::descriptions::list;

@@ -36,6 +36,11 @@ fn is_about_amounts(error: &Error) -> bool {
     ["cpu", "memory", "resources"].iter().any(|word| message.contains(word))
 }
 
+/// Whether a webhook has refused a dry run as such.
+pub fn lacks_dry_runs(error: &Error) -> bool {
+    message(error).contains("does not support dry run")
+}
+
 /// Whether Kubernetes would take just this pod.
 pub async fn is_taken(pods: &Objects<Pod>, pod: &Pod) -> bool {
     post(pods, pod, true).await.is_ok()
@@ -44,8 +49,11 @@ pub async fn is_taken(pods: &Objects<Pod>, pod: &Pod) -> bool {
 async fn post(pods: &Objects<Pod>, pod: &Pod, dry_run: bool) -> Result<(), Error> {
     let what = "creating a pod";
     // Only a dry run shows what webhooks add.
-    let admitted = pods.dry_run(pod, what).await?;
-    let pod = if no_proxy::is_needed(&admitted) { &no_proxy::add_to(pod.clone()) } else { pod };
+    let has_proxy = match pods.dry_run(pod, what).await {
+        Err(error) if !dry_run && lacks_dry_runs(&error) => false,
+        admitted => no_proxy::is_needed(&admitted?),
+    };
+    let pod = if has_proxy { &no_proxy::add_to(pod.clone()) } else { pod };
     if dry_run { Ok(()) } else { pods.create(pod, what).await.map(drop) }
 }
 

@@ -3,10 +3,9 @@
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::Client;
 
-use crate::apply::create_pod::create;
+use crate::apply::create_pod::{create, lacks_dry_runs};
 use crate::apply::quota::has_room_without;
 use crate::error::Error;
-use crate::k8s::message;
 use crate::k8s::objects::Objects;
 use crate::resources::compute::MEMBER;
 use crate::resources::member_start::{MemberStart, RestoreOrigin};
@@ -112,5 +111,5 @@ impl DryRun<'_> {
 
 /// A name in use and a webhook without dry runs are left to the real call.
 fn says_nothing(error: &Error) -> bool {
-    matches!(error, Error::Conflict { .. }) || message(error).contains("does not support dry run")
+    matches!(error, Error::Conflict { .. }) || lacks_dry_runs(error)
 }

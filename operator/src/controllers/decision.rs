@@ -71,7 +71,8 @@ impl Decision {
     pub fn after_refusal(mut self, refusal: planner::PodRefusal) -> Self {
         self.current.observed.pod_refusal = Some(refusal);
         (self.plan, self.prospects) = plan(&self.cluster, &self.current, now());
-        self.questions.of_plan = question_of(&self.plan, &self.cluster, None);
+        self.questions.of_plan =
+            question_of(&self.plan, &self.cluster, &self.current.cluster, None);
         self
     }
 }
@@ -146,7 +147,7 @@ pub async fn decide(
                 format!("{}: run {}", asked.problem, question::command(&current.cluster));
             Some(asked)
         }
-        None => question_of(&plan, &cluster, history.start.question.take()),
+        None => question_of(&plan, &cluster, &current.cluster, history.start.question.take()),
     };
     Ok(Some(Decision {
         current,
@@ -171,10 +172,11 @@ fn awaits_archive(plan: &Plan) -> bool {
 fn question_of(
     plan: &Plan,
     cluster: &ValidatedCluster,
+    object: &Cluster,
     of_start: Option<Question>,
 ) -> Option<Question> {
     if let Some(asked) = &plan.question {
-        return Some(questions::of_planner(asked.clone(), plan.phase, &cluster.uid));
+        return Some(questions::of_planner(asked.clone(), plan.phase, object));
     }
     let waits = matches!(plan.phase, Phase::Creating | Phase::Failed) && plan.step.is_none();
     let mut asked = of_start.filter(|_| waits && cluster.blocked().is_none())?;

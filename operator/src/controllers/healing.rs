@@ -7,6 +7,7 @@ use planner::Healing;
 
 use crate::clock::now;
 use crate::controllers::context::Context;
+use crate::controllers::questions::volume_answer;
 use crate::error::Error;
 use crate::observe::crowds::Layout;
 use crate::observe::history::History;
@@ -35,7 +36,12 @@ pub async fn observe(
     let replicated = history.replication.observe(current, now()).await;
     let reading = history.outages.read(current, &nodes, &replicated, now());
     current.healing = Healing {
-        in_the_way: in_the_way::find(current, &nodes),
+        in_the_way: in_the_way::find(current, &nodes, &mut history.first_needed, now()),
+        without_node: in_the_way::without_node(
+            current,
+            &nodes,
+            reading.healing.outages.keys().copied(),
+        ),
         volume_given_up: volume_given_up(current),
         moves_by_replacement: spread.is_replacement,
         ..reading.healing
@@ -49,8 +55,8 @@ pub async fn observe(
     Ok(())
 }
 
-/// Member numbers are used once, so an answer that stays applies to no other member.
 fn volume_given_up(current: &ClusterState) -> Option<u32> {
-    let (uid, member) = current.cluster.annotations().get(DELETE_VOLUME)?.split_once('/')?;
-    current.name.number(member).filter(|_| current.cluster.metadata.uid.as_deref() == Some(uid))
+    let answer = current.cluster.annotations().get(DELETE_VOLUME)?;
+    let (member, _) = answer.split_once('/')?;
+    current.name.number(member).filter(|_| *answer == volume_answer(&current.cluster, member))
 }

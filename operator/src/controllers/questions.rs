@@ -4,6 +4,7 @@
 
 use api::names::annotations::{COMPACT, DELETE_VOLUME};
 use api::names::condition::reason;
+use api::resources::Cluster;
 use api::resources::status::{ClusterStatus, Question};
 use planner::{APPROVAL, Phase, Subject};
 
@@ -33,21 +34,27 @@ impl Questions {
 }
 
 /// The planner's question, for a plan in this phase.
-pub fn of_planner(asked: planner::Question, phase: Phase, uid: &str) -> Question {
+pub fn of_planner(asked: planner::Question, phase: Phase, cluster: &Cluster) -> Question {
     let (reason, annotation) = match asked.subject {
         Subject::Recovery if phase == Phase::NoQuorum => (reason::NO_QUORUM, APPROVAL),
         Subject::Recovery => (reason::QUORUM_LOST, APPROVAL),
         Subject::Compaction => (reason::NO_SPACE, COMPACT),
         Subject::Volume => (reason::MEMBER_KEPT, DELETE_VOLUME),
     };
-    // A Cluster that is rebuilt from Git uses the members' names again.
     let value = if asked.subject == Subject::Volume {
-        format!("{uid}/{}", asked.approval)
+        volume_answer(cluster, &asked.approval)
     } else {
         asked.approval
     };
     let choice = question::choice(annotation, value, asked.effect, asked.gives_up);
     question::question(reason, asked.problem, vec![choice])
+}
+
+/// The answer that gives up this member's volume. It holds for one outage, so it may stay in Git.
+pub fn volume_answer(cluster: &Cluster, member: &str) -> String {
+    let mut rows = cluster.status.iter().flat_map(|status| &status.member_statuses);
+    let since = rows.find(|row| row.name == member).and_then(|row| row.since.as_ref());
+    format!("{member}/{}", since.map_or_default(|since| since.0))
 }
 
 /// For a reconcile that has made no plan. Only the questions of conditions that outlast it stay, because the operator no
@@ -68,7 +75,6 @@ pub fn forget_those_of_plan(status: &mut ClusterStatus) {
 #[cfg(test)]
 mod tests {
     use api::names::annotations::{IGNORE_LATER_DATA, START_EMPTY};
-    use api::resources::Cluster;
     use serde_json::{from_value, json};
 
     use super::*;
@@ -83,6 +89,18 @@ mod tests {
         let mut status = ClusterStatus::default();
         status.records_mut().questions = questions;
         status
+    }
+
+    #[test]
+    fn the_answer_about_a_volume_holds_for_one_outage() {
+        let answer = |since: &str| {
+            let row = json!({"name": "kv-0001", "role": "Follower", "health": "Unhealthy", "since": since});
+            let cluster =
+                json!({"metadata": {}, "spec": {"size": 3}, "status": {"memberStatuses": [row]}});
+            volume_answer(&from_value(cluster).unwrap(), "kv-0001")
+        };
+        assert_eq!(answer("2026-11-24T03:00:00Z"), "kv-0001/2026-11-24T03:00:00Z");
+        assert_ne!(answer("2026-11-24T03:00:00Z"), answer("2026-12-24T03:00:00Z"));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use crate::observe::bucket_sites::BucketSites;
 use crate::observe::client_access::ClientAccess;
 use crate::observe::copy_source::CopyAccess;
 use crate::observe::foreign_services::ForeignServices;
+use crate::observe::in_the_way::FirstNeeded;
 use crate::observe::known_user::KnownUser;
 use crate::observe::last_authentication::LastAuthentication;
 use crate::observe::maintenance_tasks::MaintenanceTasks;
@@ -35,6 +36,8 @@ use crate::sidecar::pins::BackupPin;
 pub struct History {
     /// How long members have been down. The status records that, so a restart loses only the last moments.
     pub outages: Outages,
+    /// Since when successors have needed their members' nodes.
+    pub first_needed: FirstNeeded,
     /// What the leader has said about unhealthy members.
     pub replication: Replication,
     /// Members without a pod, with the heartbeats of their nodes at that time.

@@ -2,20 +2,23 @@
 //!
 //! The phrases are those of the plugins in `pkg/scheduler/framework/plugins` of Kubernetes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
 use std::sync::Arc;
 
 use api::names::annotations::INSTEAD_OF;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use planner::InTheWay;
 
+use crate::observe::crowds::node_name;
 use crate::observe::nodes::Nodes;
 use crate::observe::revisions::unschedulable;
 use crate::observe::scheduling::takes;
 use crate::observe::state::ClusterState;
 use crate::observe::volumes::are_closed;
+use crate::resources::placement::required_rules;
 
 /// The reasons that may end when another pod leaves its node.
 const CROWDED: [&str; 4] =
@@ -27,8 +30,36 @@ const UNBOUND: &str = "unbound immediate PersistentVolumeClaims";
 /// On a PVC that a provisioner is asked for.
 const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
-/// By the number of the old member. `nodes` is empty if the operator may not read them.
-pub fn find(current: &ClusterState, nodes: &[Arc<Node>]) -> BTreeMap<u32, InTheWay> {
+/// When each successor was first seen to need its member's node. A member gives up its node once for each successor.
+pub type FirstNeeded = BTreeMap<u32, Timestamp>;
+
+/// The members that are down, and for whose successors no node is open. `nodes` is empty if the operator may not read them.
+pub fn without_node(
+    current: &ClusterState,
+    nodes: &[Arc<Node>],
+    down: impl Iterator<Item = u32>,
+) -> BTreeSet<u32> {
+    let Some(newest) = current.pods.values().next_back().filter(|_| !nodes.is_empty()) else {
+        return BTreeSet::new();
+    };
+    let keeps_apart = required_rules(newest).is_some_and(|rules| !rules.is_empty());
+    let is_open = |old: u32, node: &Node| {
+        let mut others = current.pods.iter().filter(|(number, _)| **number != old);
+        takes(node, newest)
+            && !(keeps_apart
+                && others.any(|(_, pod)| node_name(pod) == node.metadata.name.as_deref()))
+    };
+    down.filter(|old| !nodes.iter().any(|node| is_open(*old, node))).collect()
+}
+
+/// What is in the way, by the number of the old member.
+pub fn find(
+    current: &ClusterState,
+    nodes: &[Arc<Node>],
+    first: &mut FirstNeeded,
+    now: Timestamp,
+) -> BTreeMap<u32, InTheWay> {
+    first.retain(|successor, _| current.pods.contains_key(successor));
     let one = |(successor, pod): (&u32, &Arc<Pod>)| {
         let old = current.name.number(pod.annotations().get(INSTEAD_OF)?)?;
         let pending = unschedulable(pod)?;
@@ -50,7 +81,7 @@ pub fn find(current: &ClusterState, nodes: &[Arc<Node>]) -> BTreeMap<u32, InTheW
         // If each voter's node would take the pod but for its member, the old one's does too.
         let is_crowded = is_open && says(&CROWDED)
             || nodes.is_empty() && pending.kept_apart_from >= current.voters();
-        is_crowded.then_some((old, InTheWay::Pod))
+        is_crowded.then(|| (old, InTheWay::Pod(*first.entry(*successor).or_insert(now))))
     };
     current.pods.iter().filter_map(one).collect()
 }
@@ -88,14 +119,43 @@ mod tests {
             json!({"metadata": {"name": "n1"}, "spec": {"unschedulable": is_cordoned}, "status": {"conditions": [ready]}})
         });
         let nodes: Vec<Arc<Node>> = node.into_iter().map(|it| from_value(it).unwrap()).collect();
-        find(&current, &nodes).get(&1).copied()
+        let mut first = [(3, Timestamp::UNIX_EPOCH)].into();
+        find(&current, &nodes, &mut first, crate::clock::now()).get(&1).copied()
+    }
+
+    #[test]
+    fn a_successor_needs_a_ready_node_that_anti_affinity_leaves_it() {
+        let node = |(name, ready): (&str, &str)| -> Arc<Node> {
+            let status = json!({"conditions": [{"type": "Ready", "status": ready}]});
+            from_value(json!({"metadata": {"name": name}, "status": status})).unwrap()
+        };
+        for (rules, second_node, has_none) in [
+            (json!([{"topologyKey": "host"}]), "Unknown", true),
+            (json!([{"topologyKey": "host"}]), "True", false),
+            (json!([]), "Unknown", false),
+        ] {
+            let mut current = state(&json!({"size": 2}), &json!({}));
+            let apart = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": rules}});
+            let pod = |node| {
+                from_value(json!({"spec": {"containers": [], "nodeName": node, "affinity": apart}}))
+                    .unwrap()
+            };
+            current.pods = [(0, pod("n0")), (1, pod("n1"))].into();
+            let nodes = [("n0", "True"), ("n1", second_node)].map(node);
+            assert_eq!(
+                without_node(&current, &nodes, 1..2).contains(&1),
+                has_none,
+                "{apart} {second_node}"
+            );
+            assert!(without_node(&current, &[], 1..2).is_empty());
+        }
     }
 
     #[test]
     fn a_member_is_in_the_way_only_on_a_node_that_would_take_its_successor() {
         let (open, cordoned, just_back) =
             (Some((false, 3_600)), Some((true, 3_600)), Some((false, 0)));
-        let (pod, volume) = (Some(InTheWay::Pod), Some(InTheWay::Volume));
+        let (pod, volume) = (Some(InTheWay::Pod(Timestamp::UNIX_EPOCH)), Some(InTheWay::Volume));
         let apart = |nodes| format!("{nodes} node(s) didn't match pod anti-affinity rules");
         let no_volume = "2 node(s) didn't find available persistent volumes to bind";
         let unbound = "pod has unbound immediate PersistentVolumeClaims";

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::sidecar_protocol::CheckedPoint;
 use futures::future::{BoxFuture, FutureExt, Shared};
-use planner::ReadBack;
+use planner::{BackupRef, ReadBack};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::observe::{divergence, restore_kind::RestoreKind, state::ClusterState};
@@ -20,8 +20,11 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub struct StoreReader {
     /// A survivor's backup has failed. The sidecar does not report that during the next attempt.
     has_failed: bool,
-    reading: Option<(String, Shared<BoxFuture<'static, Option<CheckedPoint>>>)>,
+    /// With the backup's ID, and the user's answer when it began.
+    reading: Option<((String, Option<String>), Reading)>,
 }
+
+type Reading = Shared<BoxFuture<'static, Option<CheckedPoint>>>;
 
 impl StoreReader {
     /// `None` while the recovery does not need it, and until all data is read.
@@ -36,7 +39,9 @@ impl StoreReader {
         self.has_failed =
             found.is_some() && (self.has_failed || observed.archive.failure().is_some());
         let wanted = found.filter(|(_, is_silent)| self.has_failed || *is_silent);
-        self.reading.take_if(|(id, _)| wanted.is_none_or(|(backup, _)| backup.id != *id));
+        // The store may have lost data while a question was open, so it is read again after the answer.
+        let key = |backup: &BackupRef| (backup.id.clone(), cluster.desired.approved.clone());
+        self.reading.take_if(|(read, _)| wanted.is_none_or(|(backup, _)| key(backup) != *read));
         let ((backup, _), sidecar) = (wanted?, watches.client(&cluster.uid)?);
         let (_, reading) = self.reading.get_or_insert_with(|| {
             let (id, uid, version) =
@@ -57,7 +62,7 @@ impl StoreReader {
                 tokio::time::sleep(SILENCE).await;
                 None
             }));
-            (backup.id.clone(), task.map(|ended| ended.ok().flatten()).boxed().shared())
+            (key(backup), task.map(|ended| ended.ok().flatten()).boxed().shared())
         });
         let Some(checked) = reading.clone().now_or_never()? else {
             self.reading = None;

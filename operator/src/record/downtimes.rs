@@ -30,6 +30,7 @@ pub fn resume(cluster: &Cluster, name: &ClusterName) -> (Clock, BTreeSet<u32>) {
             MemberStage::Voter => Stage::Voter,
         },
         total: SignedDuration::from_secs(row.seconds),
+        restarted: None,
         running: row.running_seconds.map(SignedDuration::from_secs),
         moving: row.moving_seconds.map(SignedDuration::from_secs),
         healthy_since: row.healthy_since.as_ref().map(|time| time.0),

@@ -5,7 +5,6 @@ use api::resources::Cluster;
 use api::resources::status::{ClusterStatus, Replacement};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::ResourceExt;
 
 use crate::spec::SpecProblem;
 
@@ -15,9 +14,11 @@ const PERIOD: SignedDuration = SignedDuration::from_hours(24);
 
 /// Adds a member once, however often its removal is retried.
 pub fn add(status: &mut ClusterStatus, member: String, node: Option<String>, now: Timestamp) {
+    let row = status.member_statuses.iter().find(|row| row.name == member);
+    let cause = row.and_then(|row| row.message.clone());
     let all = &mut status.records_mut().replacements;
     if all.iter().all(|replaced| replaced.member != member) {
-        all.push(Replacement { member, node, time: Some(Time(now)) });
+        all.push(Replacement { member, node, cause, time: Some(Time(now)) });
         all.drain(..all.len().saturating_sub(TOO_MANY));
     }
 }
@@ -33,13 +34,13 @@ pub fn problem(cluster: &Cluster, now: Timestamp) -> Option<SpecProblem> {
         None => replaced.member.clone(),
     };
     let recent: Vec<String> = all.iter().filter(is_recent).map(describe).collect();
+    let last = all.last()?.cause.as_deref().unwrap_or("its pod or its data was lost");
     (recent.len() >= TOO_MANY).then(|| SpecProblem {
         condition: FREQUENT_REPLACEMENTS,
         reason: reason::MEMBERS_KEEP_FAILING,
         message: format!(
-            "members keep failing: {} were replaced within a day; look for the cause in `kubectl -n {} events`",
-            planner::list(&recent),
-            cluster.namespace().unwrap_or_default()
+            "members keep failing: {} were replaced within a day (the last one: {last}); follow docs/runbook.md#etcdmemberskeepfailing",
+            planner::list(&recent)
         ),
         blocks: false,
     })
@@ -57,7 +58,8 @@ mod tests {
     #[test]
     fn the_third_replacement_in_a_day_is_reported_until_it_is_no_longer_the_third() {
         let at = |hour: i64| Timestamp::from_second(hour * 3600).unwrap();
-        let mut current = state(&json!({"size": 3}), &json!({}));
+        let row = json!({"name": "kv-3", "role": "Follower", "health": "Unhealthy", "message": "it is crash-looping"});
+        let mut current = state(&json!({"size": 3}), &json!({"memberStatuses": [row]}));
         let cluster = Arc::make_mut(&mut current.cluster);
         let mut replace = |number: u32, hour| {
             let node = (number != 3).then(|| "n2".to_owned());
@@ -71,7 +73,7 @@ mod tests {
         let (third, cluster) = replace(3, 25);
         let third = third.unwrap();
         assert!(third.message.contains("kv-1 on node n2, kv-2 on node n2 and kv-3 were"));
-        assert!(!third.blocks);
+        assert!(third.message.contains("the last one: it is crash-looping") && !third.blocks);
         assert!(problem(&cluster, at(43)).is_some());
         assert!(problem(&cluster, at(44)).is_none());
     }

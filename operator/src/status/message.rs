@@ -52,7 +52,7 @@ fn problem<'a>(
     let has_remark = current.observed.sharing.message.is_some();
     let is_reported = |it: &&SpecProblem| match it.reason {
         reason::VOLUME_GROWING | reason::VOLUMES_CHANGING => false,
-        _ => it.condition != MEMBERS_TOGETHER || !has_remark,
+        _ => ![MEMBERS_TOGETHER, FREQUENT_REPLACEMENTS].contains(&it.condition) || !has_remark,
     };
     let ends_by_itself = |it: &&SpecProblem| {
         [MEMBERS_TOGETHER, FREQUENT_REPLACEMENTS].contains(&it.condition)

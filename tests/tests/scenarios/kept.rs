@@ -62,7 +62,7 @@ async fn a_crashing_member_without_a_successor_returns_once_the_cause_is_gone() 
         let says_so = |it: &ClusterStatus| it.message.as_ref().is_some_and(|it| it.contains(words));
         cluster.until(words, TIMEOUT, says_so).await?;
         is_kept(sandbox, cluster, &before.follower()?.name_any()).await?;
-        std::fs::remove_file(stray)?;
+        stray.iter().try_for_each(std::fs::remove_file)?;
         is_unharmed(cluster, &before).await
     })
     .await
@@ -83,7 +83,7 @@ async fn a_member_keeps_one_of_three_volumes_that_were_made_by_hand() -> Result<
 
         sandbox.offers(&cluster, "delete-volume").await?;
         is_kept(sandbox, &cluster, &before.follower()?.name_any()).await?;
-        std::fs::remove_file(stray)?;
+        stray.iter().try_for_each(std::fs::remove_file)?;
         is_unharmed(&cluster, &before).await?;
         let questions = cluster.status().await?.records().questions;
         ensure!(questions.is_empty(), "it still asks {questions:?}");
@@ -128,11 +128,12 @@ async fn the_clock_stands_still_without_an_operator_and_then_continues() -> Resu
     .await
 }
 
-/// Makes the member crash at each start until the returned file is deleted. etcd refuses a gap between its WAL files.
-async fn crash(sandbox: &Sandbox, cluster: &TestCluster, pod: &Pod) -> Result<PathBuf> {
+/// Makes the member crash at each start until the returned files are deleted. etcd refuses a gap between its WAL files.
+async fn crash(sandbox: &Sandbox, cluster: &TestCluster, pod: &Pod) -> Result<[PathBuf; 2]> {
     let (_, folder) = volume_of(sandbox, &pod.name_any()).await?;
-    let stray = folder.join("data/member/wal/00000000000000ff-00000000ffffffff.wal");
-    std::fs::write(&stray, "").with_context(|| format!("creating {}", stray.display()))?;
+    let stray = [0xf0, 0xff]
+        .map(|it| folder.join(format!("data/member/wal/{it:016x}-00000000ffffffff.wal")));
+    stray.iter().try_for_each(|file| std::fs::write(file, "")).context("creating a stray file")?;
     cluster.fault(&sandbox.kube, pod, ProcessFault::Kill).await?;
     Ok(stray)
 }

@@ -138,7 +138,14 @@ async fn fill_until(
         }
         let status = cluster.status().await?;
         let message = status.message.clone().unwrap_or_default();
-        Ok(if message.contains(words) { Poll::Ready(status) } else { Poll::Pending(message) })
+        if message.contains(words) {
+            return Ok(Poll::Ready(status));
+        }
+        // Old revisions from earlier writes would keep live keys from filling it.
+        if message.contains("kubectl etcd resolve") {
+            client.compact(client.status().await?.revision, COMPACTION).await?;
+        }
+        Ok(Poll::Pending(message))
     })
     .await
 }

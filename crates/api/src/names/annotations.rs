@@ -103,7 +103,7 @@ pub const IMAGE_CHANGE: &str = "etcd.coreos.com/image-change";
 /// The etcd version of the image without `v`. The name is from the operator of 2017.
 pub const ETCD_VERSION: &str = "etcd.version";
 
-/// On a `Cluster`, set by users: `UID/MEMBER`, where `UID` is its own. The volume of that member, which is down, may be
+/// On a `Cluster`, set by users: `MEMBER/TIME`, with the time since which that member has been down. Its volume may be
 /// deleted to make room for its successor.
 pub const DELETE_VOLUME: &str = "etcd.coreos.com/delete-volume";
 

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::values::healing::Outage;
 use crate::values::node::NodeState;
-use crate::values::observed::{Member, MemberPod, Members, Observed, quorum};
+use crate::values::observed::{Member, MemberPod, Members, Observed, PodState, quorum};
 
 /// After this time a healthy member has recovered. The kubelet resets its back-off after the same time.
 const RECOVERED_AFTER: SignedDuration = SignedDuration::from_mins(10);
@@ -29,6 +29,15 @@ pub enum Stage {
     Voter,
 }
 
+/// Why the operator restarts a member. In one outage, only a later variant counts as another restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Restart {
+    /// For a rollout or a move.
+    Change,
+    /// With a corrected or an earlier template or image.
+    Correction,
+}
+
 /// The time that was counted for one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Downtime {
@@ -36,10 +45,14 @@ pub struct Downtime {
     pub stage: Stage,
     /// All of it.
     pub total: SignedDuration,
+    /// The operator's last restart of the member in the present outage, and the part since then. It only delays a deadline
+    /// by minutes, so it need not be recorded.
+    pub restarted: Option<(Restart, SignedDuration)>,
     /// The part since its etcd first ran in the present outage. A hung etcd is restarted again and again, which gives it
     /// no more time.
     pub running: Option<SignedDuration>,
-    /// The part since its node was deleted or declared out of service in the present outage.
+    /// The part since its node, or the last one that can use its volume, was deleted or declared out of service in the
+    /// present outage.
     pub moving: Option<SignedDuration>,
     /// Since when it has been healthy again.
     pub healthy_since: Option<Timestamp>,
@@ -105,6 +118,7 @@ impl Clock {
         let ago = |time: SignedDuration| now.checked_sub(time).unwrap_or(now);
         let outage = |number: u32, downtime: &Downtime| Outage {
             since: ago(downtime.total),
+            restarted_at: downtime.restarted.map(|(_, time)| ago(time)),
             running_since: downtime.running.map(ago),
             moving_since: downtime.moving.map(ago),
             is_replicated: is_replicated(number),
@@ -117,6 +131,7 @@ impl Clock {
 impl Downtime {
     fn healthy(self, now: Timestamp) -> Self {
         Self {
+            restarted: None,
             running: None,
             moving: None,
             healthy_since: self.healthy_since.or(Some(now)),
@@ -126,21 +141,41 @@ impl Downtime {
 
     /// Adds the time since the last reading, if the member was down then too.
     fn plus(self, gap: SignedDuration) -> Self {
+        if self.healthy_since.is_some() {
+            return self;
+        }
         let add = |time: SignedDuration| time.saturating_add(gap);
-        let total = if self.healthy_since.is_none() { add(self.total) } else { self.total };
-        Self { total, running: self.running.map(add), moving: self.moving.map(add), ..self }
+        let restarted = self.restarted.map(|(restart, time)| (restart, add(time)));
+        let (running, moving) = (self.running.map(add), self.moving.map(add));
+        Self { total: add(self.total), restarted, running, moving, ..self }
     }
 
     fn down(self, observed: &Observed, number: u32) -> Self {
         let runs = observed.pods.get(&number).is_some_and(MemberPod::runs);
-        let has_lost_node = observed.node_of(number) == Some(&NodeState::Gone);
+        let of_volume = observed.volumes.get(&number).and_then(|volume| volume.node_away.as_ref());
+        let has_lost_node = [observed.node_of(number), of_volume].contains(&Some(&NodeState::Gone));
+        let restart =
+            restart(observed, number).filter(|it| Some(*it) > self.restarted.map(|(last, _)| last));
         Self {
+            restarted: restart.map(|it| (it, SignedDuration::ZERO)).or(self.restarted),
             running: self.running.or(runs.then_some(SignedDuration::ZERO)),
             moving: self.moving.or(has_lost_node.then_some(SignedDuration::ZERO)),
             healthy_since: None,
             ..self
         }
     }
+}
+
+fn restart(observed: &Observed, number: u32) -> Option<Restart> {
+    let change = observed.revisions.get(&number).and_then(|revision| revision.change.as_ref());
+    let is_outdated = observed.pods.get(&number).is_some_and(|pod| pod.state == PodState::Outdated);
+    if is_outdated || change.is_some_and(|change| change.back) {
+        return Some(Restart::Correction);
+    }
+    let is_recreated =
+        observed.record.rollout.as_ref().is_some_and(|it| it.is_recreating(Some(number)));
+    (is_recreated || change.is_some() || observed.sharing.moves == Some(number))
+        .then_some(Restart::Change)
 }
 
 fn stage(member: Option<&Member>) -> Stage {

@@ -77,9 +77,17 @@ impl<'a> ClusterView<'a> {
     /// of another member, would cost the time that the pod has had to start.
     pub(crate) fn overdue(&self) -> Option<&'a Member> {
         let down = || self.voters().filter(|voter| !voter.healthy);
-        let voter = down().find(|voter| self.successor(voter).is_some());
-        let voter = voter.or_else(|| down().find(|voter| self.is_due(voter)));
-        voter.filter(|_| self.has_healthy_quorum())
+        // A voter on a working node can give that node to its successor, so it goes before one whose successor has none.
+        let has_node = |voter: &Member| {
+            self.pod(voter).is_some_and(|pod| pod.node.works())
+                && self.volume_nodes(voter).is_none()
+        };
+        let due = down().filter(|voter| self.is_due(voter)).min_by_key(|voter| !has_node(voter));
+        let gives_way = |voter: &Member| {
+            self.unscheduled_since(voter).is_some() && !has_node(voter) && due.is_some_and(has_node)
+        };
+        let begun = down().find(|voter| self.successor(voter).is_some() && !gives_way(voter));
+        begun.or(due).filter(|_| self.has_healthy_quorum())
     }
 
     /// Whether this voter has had its time, and only the gate keeps it.
@@ -87,13 +95,16 @@ impl<'a> ClusterView<'a> {
         self.prospect_with_room(voter) == Some(Prospect::Succeeded)
     }
 
-    /// What this voter holds that its successor needs, and for how long the successor has had no node because of that.
-    pub(crate) fn in_the_way(&self, voter: &Member) -> Option<(InTheWay, SignedDuration)> {
-        let held = *self.healing.in_the_way.get(&voter.number?)?;
+    /// What this voter holds that its successor needs.
+    pub(crate) fn in_the_way(&self, voter: &Member) -> Option<InTheWay> {
+        self.unscheduled_since(voter).and(self.healing.in_the_way.get(&voter.number?).copied())
+    }
+
+    /// Since when the voter's successor has had no node, if that is longer than a moment.
+    pub(crate) fn unscheduled_since(&self, voter: &Member) -> Option<Timestamp> {
         let (successor, _) = self.successor(voter)?;
-        let pending = self.observed.revisions.get(&successor)?.unschedulable.as_ref()?;
-        let waited = self.now.duration_since(pending.since);
-        (waited >= UNSCHEDULABLE_AFTER).then_some((held, waited))
+        let since = self.observed.revisions.get(&successor)?.unschedulable.as_ref()?.since;
+        (self.now.duration_since(since) >= UNSCHEDULABLE_AFTER).then_some(since)
     }
 
     /// Whether a pod that waits to join has not started in time, so that another one should be tried.
@@ -152,18 +163,30 @@ impl<'a> ClusterView<'a> {
         if self.successor(voter).is_some_and(can_run) {
             return Prospect::Removed;
         }
+        let Some(number) = voter.number else { return Prospect::Kept(Exception::Unmanaged) };
         let refusal = self.observed.pod_refusal.as_ref();
-        let needs_quota = refusal.is_some_and(|refusal| refusal.fits_without == voter.number);
-        let held = self.in_the_way(voter).map(|(held, _)| held);
+        let needs_quota = refusal.is_some_and(|refusal| refusal.fits_without == Some(number))
+            && !self.healing.without_node.contains(&number);
+        let held = self.in_the_way(voter);
         let needs_volume = needs_quota || held == Some(InTheWay::Volume);
-        let may_lose_data = self.healing.volume_given_up == voter.number;
-        match voter.number.is_some_and(|number| has_volume(self.observed, number)) {
-            true if needs_volume && may_lose_data => Prospect::Removed,
+        let is_stranded = self.is_stranded(voter);
+        let may_lose_data = self.healing.volume_given_up == Some(number) || is_stranded;
+        // Until then a deleted Node may register again, or a new one in the zone of the volume.
+        let moving_since = self.healing.outages.get(&number).and_then(|outage| outage.moving_since);
+        let is_given_up =
+            is_stranded && moving_since.is_some_and(|since| self.now >= after(since, MOVE_TIME));
+        match has_volume(self.observed, number) {
+            true if needs_volume && may_lose_data || is_given_up => Prospect::Removed,
             true if needs_volume => Prospect::Kept(Exception::OwnVolume),
             // Its data would not outlast any deletion of its pod, so nobody is asked.
             false if needs_quota || held.is_some() => Prospect::Removed,
             _ => self.obstacle().map_or(Prospect::Succeeded, Prospect::Kept),
         }
+    }
+
+    /// Whether all nodes that can use the member's volume are deleted or out of service.
+    fn is_stranded(&self, member: &Member) -> bool {
+        self.volume_nodes(member) == Some(&NodeState::Gone) && !member.healthy
     }
 
     /// The same as [`Self::prospect`], without the gate.
@@ -178,15 +201,13 @@ impl<'a> ClusterView<'a> {
             MemberHealth::Lost(_) => return Some(Prospect::Removed),
             MemberHealth::Waiting(_) | MemberHealth::Return(_) => {}
         }
-        // It gets its time all the same, because a deleted Node may register again.
-        let is_stranded = self.volume_nodes(member) == Some(&NodeState::Gone) && !member.healthy;
-        if let Some(exception) = self.exception(member).filter(|_| !is_stranded) {
+        if let Some(exception) = self.exception(member).filter(|_| !self.is_stranded(member)) {
             return Some(Prospect::Kept(exception));
         }
         let deadline = self.deadline(member);
         Some(if self.now < deadline {
             Prospect::ReplacedAt(deadline)
-        } else if member.learner || is_stranded {
+        } else if member.learner {
             Prospect::Removed
         } else {
             Prospect::Succeeded
@@ -265,11 +286,16 @@ impl<'a> ClusterView<'a> {
         let runs = self.pod(member).is_some_and(MemberPod::runs);
         let may_attach = has_volume(self.observed, number)
             && self.pod(member).is_none_or(|pod| {
-                pod.node == NodeState::Gone || matches!(pod.state, PodState::Pending(_))
+                pod.node == NodeState::Gone
+                    || matches!(pod.state, PodState::Pending(_) | PodState::Gated)
             })
-            && revision(self, member).is_none_or(|revision| revision.unschedulable.is_none());
+            && revision(self, member).is_none_or(|revision| revision.unschedulable.is_none())
+            && !self.is_stranded(member);
+        // An earlier outage or a failed rollout may have used up its time, and our own restart is no failure.
+        let restart_time = START_TIME.min(self.desired.replace_after);
         let at_least = [
             member.learner.then(|| after(outage.since, START_TIME)),
+            outage.restarted_at.map(|at| after(at, restart_time)),
             runs.then(|| after(outage.running_since.unwrap_or(outage.since), REPLAY_TIME)),
             outage.moving_since.filter(|_| may_attach).map(|since| after(since, MOVE_TIME)),
         ];

@@ -35,7 +35,9 @@ fn assess<'a>(desired: &Desired, observed: &'a Observed) -> Option<(QuorumLoss, 
         Some(Restore { stage: RestoreStage::Saving { survivor, .. }, .. }) => {
             is_survivor(*survivor)
         }
-        _ => !loss.survivors.is_empty(),
+        Some(_) => !loss.survivors.is_empty(),
+        // A recovery first tries to back up a survivor that answers.
+        None => loss.with_most_data().is_some_and(|survivor| survivor.position.is_none()),
     };
     // Deleting a pod does not end its etcd on a node that is away.
     let can_end = |survivor: &Survivor| {
@@ -64,8 +66,12 @@ pub(crate) fn plan(inputs: Inputs<'_>, usual: &Plan) -> Option<Plan> {
     let (loss, backup) = assess(desired, observed).filter(|(_, it)| it.id == read.backup)?;
     let restore = observed.record.restore.as_ref();
     let first = restore.map(|restore| restore.first).or_else(|| observed.next_number())?;
-    // The answer holds neither for other stored data, nor for a later loss, whose first member has a higher number.
-    let answer = |number| format!("{}@{}.{first}", desired.cluster.member(number), read.revision);
+    // The answer holds neither for other data on either side, nor for a later loss, whose first member has a higher number.
+    let answer = |number| {
+        let held = observed.leaderless.get(&number).filter(|_| read.is_comparable);
+        let held = held.map_or_else(|| "unknown".to_owned(), |held| held.revision.to_string());
+        format!("{}@{}-{held}.{first}", desired.cluster.member(number), read.revision)
+    };
     let (at_risk, losses): (Vec<u32>, Vec<String>) = (loss.staying(observed))
         .filter_map(|it| Some((it.number, lacks(desired, read, backup, it)?)))
         .unzip();

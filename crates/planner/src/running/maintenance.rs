@@ -84,9 +84,17 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     Ok(step)
 }
 
+/// The step of [`next`], if etcd refuses writes.
+pub(crate) fn end_outage(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    full::is_full(view).then(|| next(view).ok()?)?
+}
+
 /// The question that [`next`] waits on. It is asked only while the answer could be carried out.
 pub(crate) fn question(view: &ClusterView<'_>) -> Option<Question> {
-    let may_act = full::is_full(view) && !is_running(view) && obstacle(view).is_none();
+    let may_act = full::is_full(view)
+        && !is_running(view)
+        && obstacle(view).is_none()
+        && end_outage(view).is_none();
     full::question(view).filter(|_| may_act)
 }
 

@@ -181,7 +181,9 @@ pub(crate) fn go_first(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let is_fine = |member: &Member| !member.learner && view.health(member) == MemberHealth::Healthy;
     let is_stuck = view.count() < view.desired.size && failure::is_kept_out(view);
     let has_work = view.managed().any(|member| has_outdated_pod(view, member));
-    if !is_stuck || !has_work || !view.all().all(is_fine) || view.is_adopting() {
+    // Restarting one of two stops the cluster, which its clients expect only if it has never been larger.
+    let may_restart = view.count() >= view.observed.record.reached_size.min(3);
+    if !is_stuck || !has_work || !may_restart || !view.all().all(is_fine) || view.is_adopting() {
         return None;
     }
     let Some(rollout) = &view.observed.record.rollout else { return begin(view, true).ok()? };

@@ -11,6 +11,7 @@
 //!   retrying it would keep all later rules from running.
 //! - New members come after repairs, because a joining pod's `--initial-cluster` must match the membership. They also
 //!   come after promotions, except a learner that can join beside another one.
+//! - A full database comes before new members, whose pods may be refused for ever.
 //! - Databases are defragmented before a rollout of a new image or pod template begins, because a rollout postpones
 //!   that unless a database is full.
 //!
@@ -72,6 +73,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
         .or_else(|| shutdown::step(&view))
         .or_else(|| scale_up::add_parallel_learner(&view))
         .or_else(|| promote(&view))
+        .or_else(|| maintenance::end_outage(&view))
         .or_else(|| rollout::go_first(&view))
         .or_else(|| step_of(scale_up::next(&view)))
         .or_else(|| step_of(adoption::next(&view)))
@@ -79,8 +81,8 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
         .or_else(|| spread::step(&view, is_healthy))
         .or_else(|| step_of(maintenance::next(&view)))
         .or_else(|| step_of(rollout::next(&view, is_healthy)));
-    // It stays open beside a step, because the member's return may be refused again and again.
-    let question = succession::question(&view);
+    // It stays open beside a step, because a pod may be refused again and again.
+    let question = maintenance::question(&view).or_else(|| succession::question(&view));
     if let Some((step, mut why)) = step {
         // Earlier etcd versions refuse learners while any voter is down. If that voter is an old member of an adopted
         // etcd, the operator cannot repair it, so the step fails until the user acts. Say what to do.
@@ -88,6 +90,9 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
             && let Some(cause) = needs_user(&view)
         {
             why = format!("{cause}; {why}");
+        }
+        if question.is_some() {
+            why = format!("{why}; a question is open: run {}", resolve_command(&desired.cluster));
         }
         return Plan { image_to_pull, question, ..Plan::act(phase, step, why) };
     }
@@ -100,7 +105,6 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
     {
         waits = vec![problem];
     }
-    let question = maintenance::question(&view).or(question);
     Plan { image_to_pull, question, ..wait(&view, phase, &waits) }
 }
 

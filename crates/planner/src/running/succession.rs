@@ -13,7 +13,7 @@ use crate::values::observed::Member;
 use crate::values::plan::{PlannedStep, Step};
 use crate::values::question::{Question, Subject};
 
-/// Until a successor that needs the voter's node has waited for this long, the voter has no pod. If that has not helped,
+/// A voter whose successor needs its node has no pod for this long. If that has not helped,
 /// the voter returns on its volume. The scheduler may miss that the node is free, but retries every pod after five minutes.
 const YIELDING: SignedDuration = SignedDuration::from_mins(7);
 
@@ -28,6 +28,17 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
         return scale_up::create_pod(view, waiting).filter(|_| view.observed.pod_refusal.is_none());
     }
     let number = voter.number.filter(|number| has_volume(view.observed, *number))?;
+    // No successor is created while the refusal lasts, so the member's pod comes next.
+    let holds_quota = view.observed.pod_refusal.as_ref().and_then(|refusal| refusal.fits_without);
+    if let Some(successor) =
+        holds_quota.filter(|it| waiting.contains(it) && view.unscheduled_since(voter).is_some())
+    {
+        let (name, old) = (view.desired.cluster.member(successor), view.name(voter));
+        let why = format!(
+            "deleting pod {name}, which has no node, and holds the quota that {old} needs to return"
+        );
+        return Some((Step::DeletePod { number: successor }, why));
+    }
     let revision = view.observed.revisions.get(&number);
     let has_node = revision.is_some_and(|revision| revision.unschedulable.is_none());
     let has_pod = view.pod(voter).is_some_and(|pod| !pod.is_about_to_end());
@@ -39,19 +50,19 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
 
 /// Whether this member stays without a pod for now, so that its successor can be scheduled.
 pub(crate) fn yields_its_node(view: &ClusterView<'_>, member: &Member) -> bool {
+    let is_recent = |since| view.now.duration_since(since) < YIELDING;
     view.is_due(member)
-        && view
-            .in_the_way(member)
-            .is_some_and(|(held, waited)| held == InTheWay::Pod && waited < YIELDING)
+        && matches!(view.in_the_way(member), Some(InTheWay::Pod(since)) if is_recent(since))
 }
 
 /// Asks whether to delete a volume that is in its successor's way.
 pub(crate) fn question(view: &ClusterView<'_>) -> Option<Question> {
     let is_asked =
         |voter: &&Member| view.prospect(voter) == Some(Prospect::Kept(Exception::OwnVolume));
-    let name = view.name(view.overdue().filter(is_asked)?);
+    let voter = view.overdue().filter(is_asked)?;
+    let name = view.name(voter);
     let (lack, otherwise, then) = match &view.observed.pod_refusal {
-        Some(refusal) if refusal.fits_without.is_some() => (
+        Some(refusal) if refusal.fits_without == voter.number => (
             "a ResourceQuota has no room",
             "raise the quota",
             "its successor gets its share of the quota",

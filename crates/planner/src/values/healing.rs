@@ -15,6 +15,8 @@ pub struct Healing {
     pub foreign_data: BTreeSet<u32>,
     /// What members hold that their successors need in order to be scheduled, by the number of the old member.
     pub in_the_way: BTreeMap<u32, InTheWay>,
+    /// The members that are down, and whose successors no node would take, whatever they gave up.
+    pub without_node: BTreeSet<u32>,
     /// The member whose volume the user has allowed to be deleted, in answer to [`crate::Subject::Volume`].
     pub volume_given_up: Option<u32>,
     /// The member in [`crate::Sharing::moves`] cannot take its volume along, or cannot be spared for a restart,
@@ -28,6 +30,7 @@ pub(crate) static NO_OUTAGE: Healing = Healing {
     failed_joins: BTreeSet::new(),
     foreign_data: BTreeSet::new(),
     in_the_way: BTreeMap::new(),
+    without_node: BTreeSet::new(),
     volume_given_up: None,
     moves_by_replacement: false,
 };
@@ -38,6 +41,8 @@ pub(crate) static NO_OUTAGE: Healing = Healing {
 pub struct Outage {
     /// When the member went down.
     pub since: Timestamp,
+    /// See [`crate::Downtime::restarted`].
+    pub restarted_at: Option<Timestamp>,
     /// See [`crate::Downtime::running`].
     pub running_since: Option<Timestamp>,
     /// See [`crate::Downtime::moving`].
@@ -49,8 +54,8 @@ pub struct Outage {
 /// What a member holds that its successor needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InTheWay {
-    /// Its pod's place on a node.
-    Pod,
+    /// Its pod's place on a node, since this time.
+    Pod(Timestamp),
     /// Its volume, of which there is no spare one.
     Volume,
 }

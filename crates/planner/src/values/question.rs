@@ -24,7 +24,8 @@ pub enum Subject {
     Recovery,
     /// A compaction that makes room in a full database.
     Compaction,
-    /// The volume of a member that is down, which is in its successor's way. The approval is the member's name.
+    /// The volume of a member that is down, which is in its successor's way. The approval is the member's name, which the
+    /// operator ties to the present outage.
     Volume,
 }
 

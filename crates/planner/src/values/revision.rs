@@ -135,7 +135,8 @@ pub struct PodRefusal {
     pub message: String,
     /// Whether the PVC was refused, and not the pod.
     pub is_claim: bool,
-    /// The member that is down, if only its own share of a quota keeps its successor out.
+    /// The pod whose share of a quota is all that is missing: a member that is down if its successor was refused, or the
+    /// other way round.
     pub fits_without: Option<u32>,
 }
 

@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 use planner::{Clock, Downtime, NodeState, PodState};
 
 use crate::builder::{Cluster, FIRST, cluster, now};
-use crate::template_rollout::{SECOND, THIRD};
+use crate::template_rollout::{SECOND, THIRD, recreating};
 
 /// Takes a reading every ten seconds, through each of these states for its number of seconds.
 fn after(states: &[(Cluster, i64)]) -> Option<Downtime> {
@@ -84,4 +84,19 @@ fn a_volume_s_move_begins_when_its_node_is_gone() {
     let states = [(on(NodeState::Away(now())), 200), (on(NodeState::Gone), 0), (attaching, 20)];
     assert_eq!(after(&states[..1]).unwrap().moving, None);
     assert_eq!(after(&states).unwrap().moving, Some(SignedDuration::from_secs(30)));
+}
+
+#[test]
+fn a_restart_and_its_correction_are_each_noted_once_in_an_outage() {
+    let restarted =
+        |states: &[(Cluster, i64)]| after(states)?.restarted.map(|(_, time)| time.as_secs());
+    let with = |state| cluster(3).rollout(recreating(THIRD)).pod_is(THIRD, state);
+    let (pending, outdated) =
+        (|| with(PodState::Pending("no node".into())), || with(PodState::Outdated));
+    assert_eq!(restarted(&[(crashing(), 60)]), None);
+    assert_eq!(restarted(&[(crashing(), 60), (pending(), 300)]), Some(300));
+    assert_eq!(
+        restarted(&[(pending(), 300), (outdated(), 0), (pending(), 20), (outdated(), 0)]),
+        Some(40)
+    );
 }

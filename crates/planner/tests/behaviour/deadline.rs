@@ -15,8 +15,13 @@ const MOMENT: SignedDuration = SignedDuration::from_secs(1);
 impl Cluster {
     /// This member or waiting pod has not been healthy since then.
     pub(crate) fn out_since(mut self, number: u32, since: Timestamp) -> Self {
-        let outage =
-            Outage { since, running_since: None, moving_since: None, is_replicated: false };
+        let outage = Outage {
+            since,
+            restarted_at: None,
+            running_since: None,
+            moving_since: None,
+            is_replicated: false,
+        };
         self.healing.outages.insert(number, outage);
         self
     }
@@ -47,6 +52,13 @@ impl Cluster {
     fn with_refusal(mut self) -> Self {
         self.observed.pod_refusal = Some(planner::PodRefusal::of_pod("exceeded quota"));
         self
+    }
+
+    /// A pod was refused that would fit in the place of this one.
+    fn with_quota_of(self, number: u32) -> Self {
+        let mut refused = self.with_refusal();
+        refused.observed.pod_refusal.as_mut().unwrap().fits_without = Some(number);
+        refused
     }
 
     fn prospects(&self) -> Vec<Prospect> {
@@ -124,10 +136,17 @@ fn whatever_the_cause_the_exceptions_hold() {
 }
 
 #[test]
-fn a_volume_that_cannot_leave_a_deleted_node_is_given_up_after_the_deadline() {
-    let stranded = overdue().edit_volume(THIRD, |it| it.node_away = Some(NodeState::Gone));
-    assert_eq!(stranded.clone().out_since(THIRD, recently()).step(), None);
-    assert_eq!(stranded.with_refusal().step(), Some(removal(THIRD)));
+fn a_volume_that_cannot_leave_a_deleted_node_is_given_up_without_a_question() {
+    let stranded = |time| {
+        let down = overdue().edit_outage(THIRD, |it| it.moving_since = Some(ago(time)));
+        down.edit_volume(THIRD, |it| it.node_away = Some(NodeState::Gone))
+    };
+    assert_eq!(stranded(MOMENT).out_since(THIRD, recently()).step(), None);
+    assert_eq!(stranded(MOMENT).with_successor().step(), Some(removal(THIRD)));
+    assert_eq!(stranded(MOMENT).with_quota_of(THIRD).step(), Some(removal(THIRD)));
+    // A new node may come to the zone of the volume.
+    stranded(MOMENT).with_successor().unschedulable(FOURTH, 60).assert_kept(Exception::NoPlace);
+    assert_eq!(stranded(SignedDuration::from_mins(8)).with_refusal().step(), Some(removal(THIRD)));
 }
 
 #[test]
@@ -141,6 +160,7 @@ fn a_volume_gets_eight_minutes_to_be_detached_from_a_node_that_is_gone() {
     let time = SignedDuration::from_mins(8);
     assert_eq!(moving(time - MOMENT).prospects(), [Prospect::ReplacedAt(now() + MOMENT)]);
     assert_eq!(moving(time - MOMENT).with_successor().step(), None);
+    assert_eq!(moving(time - MOMENT).pod_state(THIRD, PodState::Gated).step(), None);
     assert_eq!(moving(time).step(), Some(creates_successor()));
     // Neither of these waits for its volume.
     let crashing = moving(MOMENT).pod_state(THIRD, PodState::CrashLooping(now()));
@@ -151,8 +171,11 @@ fn a_volume_gets_eight_minutes_to_be_detached_from_a_node_that_is_gone() {
 
 #[test]
 fn a_volume_that_is_in_its_successor_s_way_is_deleted_only_on_request() {
-    let mut tight_quota = overdue().with_refusal();
-    tight_quota.observed.pod_refusal.as_mut().unwrap().fits_without = Some(THIRD);
+    let tight_quota = overdue().with_quota_of(THIRD);
+    tight_quota
+        .clone()
+        .edit_healing(|it| it.without_node = [THIRD].into())
+        .assert_kept(Exception::NoPlace);
     let few_volumes = overdue().with_successor().unschedulable(FOURTH, 10);
     let few_volumes =
         few_volumes.edit_healing(|it| it.in_the_way = [(THIRD, InTheWay::Volume)].into());
@@ -325,7 +348,8 @@ fn a_member_is_kept_beside_one_that_the_operator_did_not_add() {
 fn a_member_frees_its_node_for_a_while_and_keeps_its_volume() {
     let waited = |seconds| {
         let pending = overdue().with_successor().unschedulable(FOURTH, seconds);
-        pending.edit_healing(|it| it.in_the_way = [(THIRD, InTheWay::Pod)].into())
+        let held = InTheWay::Pod(ago(SignedDuration::from_secs(seconds)));
+        pending.edit_healing(|it| it.in_the_way = [(THIRD, held)].into())
     };
     assert_eq!(waited(10).without_volume(THIRD).step(), Some(removal(THIRD)));
     assert_eq!(waited(9).step(), None);
@@ -410,4 +434,47 @@ fn one_of_two_members_on_volumes_moves_only_after_its_successor_votes() {
         PodData::Members { initial: [FIRST, SECOND, THIRD].into(), instead_of: Some(SECOND) };
     assert_eq!(moving(cluster(2)).step(), Some(Step::CreatePod { number: THIRD, data }));
     assert_eq!(moving(cluster(2).member(THIRD, false)).step(), Some(removal(SECOND)));
+}
+
+#[test]
+fn a_successor_without_a_node_gives_its_quota_back_to_the_member() {
+    let back = overdue().with_successor().unschedulable(FOURTH, 600).without_pod(THIRD);
+    assert_eq!(back.with_quota_of(FOURTH).step(), Some(Step::DeletePod { number: FOURTH }));
+    let step = overdue().without_pod(THIRD).with_quota_of(FOURTH).step();
+    assert!(matches!(step, Some(Step::CreatePod { number: THIRD, .. })), "{step:?}");
+}
+
+#[test]
+fn a_member_frees_a_node_that_opens_long_after_its_successor_was_created() {
+    let late = overdue().with_successor().unschedulable(FOURTH, 3_600);
+    let late = late.edit_healing(|it| it.in_the_way = [(THIRD, InTheWay::Pod(now()))].into());
+    assert_eq!(late.step(), Some(Step::RecreatePod { number: THIRD, image: None }));
+}
+
+#[test]
+fn a_member_on_a_dead_node_does_not_hold_up_one_that_can_free_its_node() {
+    let dead = cluster(5).on_volumes().node_is(SECOND, NodeState::Away(long_ago()));
+    let both = dead.pod_is(THIRD, PodState::CrashLooping(long_ago()));
+    let both = both.out_since(SECOND, long_ago()).out_since(THIRD, long_ago());
+    let role = PodRole::Joiner([4, 6, 7, 8, 9].into());
+    let begun = both.clone().waiting(9).edit_pod(9, |pod| pod.role = role).with_revisions();
+    assert_eq!(begun.clone().pod_state(9, unmounted()).step(), None);
+    assert_eq!(begun.unschedulable(9, 10).step(), Some(Step::DeletePod { number: 9 }));
+    let data = PodData::Members { initial: [4, 5, 7, 8, 9].into(), instead_of: Some(THIRD) };
+    assert_eq!(both.step(), Some(Step::CreatePod { number: 9, data }));
+}
+
+#[test]
+fn a_rollout_s_restart_gets_two_minutes_although_earlier_outages_have_used_up_the_time() {
+    let restarted = |time| {
+        let stopped =
+            template_changed(3).on_volumes().rollout(recreating(THIRD)).without_pod(THIRD);
+        let step = stopped
+            .out_since(THIRD, long_ago())
+            .edit_outage(THIRD, |it| it.restarted_at = Some(ago(time)))
+            .step();
+        matches!(step, Some(Step::CreatePod { number: THIRD, .. }))
+    };
+    let time = SignedDuration::from_mins(2);
+    assert!(restarted(time - MOMENT) && !restarted(time));
 }

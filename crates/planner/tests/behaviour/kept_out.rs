@@ -115,3 +115,13 @@ fn after_one_member_has_left_in_vain_no_other_follows() {
     let step = short().pending(seconds).kept_out(seconds).step();
     assert!(matches!(step, Some(Step::SaveRecord(RecordChange::FailedTemplate(_)))), "{step:?}");
 }
+
+#[test]
+fn a_cluster_that_has_lost_one_of_three_members_is_not_restarted() {
+    let holds = |reached| {
+        let short =
+            template_changed(2).on_volumes().size(3).edit_record(|it| it.reached_size = reached);
+        short.kept_out(60).rollout(template_only()).holds_its_size()
+    };
+    assert!(holds(2) && !holds(3));
+}

@@ -158,3 +158,20 @@ fn only_a_silent_survivor_has_the_store_read_before_a_backup_has_failed() {
     assert_eq!(is_silent(three_without(&[6])), None);
     assert_eq!(is_silent(three_without(&[4, 5, 6])), None);
 }
+
+#[test]
+fn an_answer_gives_up_no_more_writes_than_it_named() {
+    let answered = failing().read_back(950, &[]);
+    assert!(answered.at_stake().starts_with("any changes to users"));
+    let answered = answered.resolved().edit_read_back(|it| it.is_comparable = false);
+    assert_eq!(answered.step(), None);
+}
+
+#[test]
+fn a_survivor_that_answers_is_backed_up_before_it_is_given_up() {
+    let five = cluster(5).no_quorum().archive(vec![backup("b-2", 900, 30)]).applied(4, 950, 5_040);
+    let five = five.without_pod(6).without_pod(7).without_pod(8).manual();
+    assert_eq!(last_resort(&five.desired, &five.observed), None);
+    let stage = five.read_back(940, &[4]).resolved().recorded_restore().stage;
+    assert!(matches!(stage, RestoreStage::Saving { .. }), "{stage:?}");
+}

@@ -468,3 +468,17 @@ fn the_alarm_of_a_removed_member_is_cleared_before_another_joins() {
     // An alarm without a member does not say whose data is wrong. It is not cleared.
     assert_eq!(healthy(3).alarm(0, AlarmKind::Corrupt).step(), None);
 }
+
+#[test]
+fn a_full_cluster_is_repaired_although_a_new_pod_is_refused() {
+    let refused = |cluster: Cluster| {
+        let mut cluster = cluster.size(5);
+        cluster.observed.pod_refusal = Some(planner::PodRefusal::of_pod("exceeded quota"));
+        cluster.plan()
+    };
+    let (free, old) = (refused(full(40)), refused(still_full().live(5)));
+    assert_eq!(
+        (free.step, old.question.is_some()),
+        (Some(Step::Defragment { number: SECOND }), true)
+    );
+}

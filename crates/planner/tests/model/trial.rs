@@ -125,6 +125,7 @@ impl<'a> Trial<'a> {
     pub(crate) fn new(start: &World, case: &'a Case) -> Self {
         let healing = Healing {
             in_the_way: BTreeMap::new(),
+            without_node: BTreeSet::new(),
             volume_given_up: None,
             outages: BTreeMap::new(),
             failed_joins: BTreeSet::new(),
@@ -458,7 +459,7 @@ impl<'a> Trial<'a> {
             |number| self.stuck.contains_key(&number) && self.case.symptom.replicated;
         self.healing.outages = self.clock.outages(is_replicated, self.now);
         let held = match self.case.room {
-            Room::FreedNode => Some(InTheWay::Pod),
+            Room::FreedNode => self.unscheduled.values().max().map(|since| InTheWay::Pod(*since)),
             Room::FewVolumes { .. } => Some(InTheWay::Volume),
             Room::SpareNode | Room::NoNode | Room::Refused | Room::TightQuota { .. } => None,
         };

@@ -107,6 +107,7 @@ impl View {
         };
         let outage = Outage {
             since: long_ago(),
+            restarted_at: None,
             running_since: None,
             moving_since: None,
             is_replicated: false,
@@ -127,7 +128,7 @@ impl View {
             .filter(is_overdue)
         {
             all.healing.outages.insert(number, outage);
-            all.healing.in_the_way.insert(number, InTheWay::Pod);
+            all.healing.in_the_way.insert(number, InTheWay::Pod(recently()));
         }
         all.healing.moves_by_replacement = self.moving.is_some();
         if self.trouble == Some(Trouble::Certificates) {

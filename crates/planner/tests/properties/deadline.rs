@@ -26,6 +26,7 @@ pub(crate) fn healing() -> impl Strategy<Value = Healing> {
     let outage = (ago(3_000), time(), time(), prop::bool::weighted(0.2)).prop_map(
         |(since, running_since, moving_since, is_replicated)| Outage {
             since,
+            restarted_at: moving_since,
             running_since,
             moving_since,
             is_replicated,
@@ -33,7 +34,11 @@ pub(crate) fn healing() -> impl Strategy<Value = Healing> {
     );
     let numbers = |most| btree_set(0..9u32, 0..=most);
     let outages = btree_map(0..9u32, outage, 0..8);
-    let held = btree_map(0..9u32, prop_oneof![Just(InTheWay::Pod), Just(InTheWay::Volume)], 0..6);
+    let held = btree_map(
+        0..9u32,
+        prop_oneof![ago(600).prop_map(InTheWay::Pod), Just(InTheWay::Volume)],
+        0..6,
+    );
     (outages, numbers(3), numbers(1), held, option::of(0..9u32), any::<bool>()).prop_map(
         |(
             outages,
@@ -43,6 +48,7 @@ pub(crate) fn healing() -> impl Strategy<Value = Healing> {
             volume_given_up,
             moves_by_replacement,
         )| Healing {
+            without_node: [].into(),
             outages,
             failed_joins,
             foreign_data,

@@ -107,7 +107,7 @@ fn is_replaced_by(input: &Input, number: u32, backup: &BackupRef) -> bool {
             || backup.applied.is_some_and(|applied| held.applied <= applied);
         read.is_comparable && held.revision <= read.revision && has_users
     });
-    let answer = format!("{}@{}.", input.desired.cluster.member(number), read.revision);
+    let answer = format!("{}@{}-", input.desired.cluster.member(number), read.revision);
     is_stored || input.desired.approved.as_ref().is_some_and(|it| it.contains(&answer))
 }
 

@@ -4362,6 +4362,9 @@ spec:
                     items:
                       description: A member that was replaced because it had failed.
                       properties:
+                        cause:
+                          description: What was wrong with it, if it was down.
+                          type: string
                         member:
                           default: ""
                           description: Its name.

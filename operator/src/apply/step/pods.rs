@@ -24,6 +24,7 @@ use crate::observe::crowds::node_name;
 use crate::observe::etcd::host_port;
 use crate::observe::pod_image::desired_image;
 use crate::observe::state::ClusterState;
+use crate::observe::volumes::is_unscheduled;
 use crate::record::failed_joins;
 use crate::resources::compute::MEMBER;
 use crate::resources::member_start::MemberStart;
@@ -59,11 +60,10 @@ impl StepRunner<'_> {
         match begun {
             Err(error) if leaving.is_some() && is_unacceptable(&error) => {
                 let down = leaving.filter(|old| self.current.healing.outages.contains_key(old));
-                let fits = match down.filter(|_| is_exceeded(&error)) {
-                    Some(old) => self.try_in_place_of(old, number).await.is_ok(),
-                    None => false,
+                let fits_without = match down.filter(|_| is_exceeded(&error)) {
+                    Some(old) => self.try_in_place_of(old, number).await.is_ok().then_some(old),
+                    None => None,
                 };
-                let fits_without = down.filter(|_| fits);
                 Ok(StepOutcome::Refused(PodRefusal { fits_without, ..refusal(&error) }))
             }
             begun => self.unless_last_good_template(begun),
@@ -153,6 +153,22 @@ impl StepRunner<'_> {
             return Ok(());
         }
         self.try_in_place_of(number, observed.next_number().unwrap_or(number)).await
+    }
+
+    /// The refusal of this member's pod, if only its successor's share of a quota keeps it out.
+    pub(crate) async fn refusal_by_successor(
+        &self,
+        number: u32,
+        error: &Error,
+    ) -> Option<PodRefusal> {
+        let name = self.current.name.member(number);
+        let mut new =
+            self.current.pods.iter().filter(|(_, pod)| is_unscheduled(pod) && is_exceeded(error));
+        let (successor, pod) =
+            new.find(|(_, pod)| pod.annotations().get(annotations::INSTEAD_OF) == Some(&name))?;
+        let dry_run = self.dry_run(number);
+        dry_run.pod(&dry_run.joining(), &[pod.as_ref()], 1).await.ok()?;
+        Some(PodRefusal { fits_without: Some(*successor), ..refusal(error) })
     }
 
     /// Tries a new member, as if the pod and the PVC of the old one were gone.

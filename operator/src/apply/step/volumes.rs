@@ -164,6 +164,11 @@ impl StepRunner<'_> {
             pod.annotations_mut().insert(annotations::MOVED_FROM.into(), node.clone());
         }
         let made = self.create_pod(&pod).await;
+        if let Err(error) = &made
+            && let Some(refusal) = Box::pin(self.refusal_by_successor(number, error)).await
+        {
+            return Ok(StepOutcome::Refused(refusal));
+        }
         if made.is_ok() && moved_from.is_some() {
             self.annotate_volume(number, &json!({annotations::MOVED_FROM: null})).await?;
         }

@@ -105,7 +105,13 @@ impl Reconciled {
         let mut all = Circumstances::default();
         all.healing.outages.insert(
             SICK,
-            Outage { since: at(0), running_since: None, moving_since: None, is_replicated },
+            Outage {
+                since: at(0),
+                restarted_at: None,
+                running_since: None,
+                moving_since: None,
+                is_replicated,
+            },
         );
         let (desired, observed) = (&self.cluster.desired, &self.current.observed);
         self.plan = plan(desired, observed, &all, at(minute));

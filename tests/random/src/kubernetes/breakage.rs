@@ -53,8 +53,9 @@ impl Victim {
     }
 
     /// etcd refuses a gap between its WAL files.
-    fn stray_file(&self) -> PathBuf {
-        self.folder.join("data/member/wal/00000000000000ff-00000000ffffffff.wal")
+    fn stray_files(&self) -> [PathBuf; 2] {
+        [0xf0, 0xff]
+            .map(|it| self.folder.join(format!("data/member/wal/{it:016x}-00000000ffffffff.wal")))
     }
 
     fn image(&self) -> Result<&str> {
@@ -113,7 +114,7 @@ impl World<'_> {
             }
             Breakage::StrayFile => {
                 self.close_all_nodes().await?;
-                fs::write(victim.stray_file(), "")?;
+                victim.stray_files().iter().try_for_each(|file| fs::write(file, ""))?;
                 self.signal(victim, ProcessFault::Kill).await
             }
             Breakage::BadImage => self.set_image(victim, INVALID_IMAGE).await,
@@ -178,7 +179,7 @@ impl World<'_> {
             Breakage::FullNode => self.open_node(victim.node).await?,
             Breakage::DamagedData => {}
             // The nodes stay closed until the member is back, because its deadline has passed.
-            Breakage::StrayFile => remove(&victim.stray_file())?,
+            Breakage::StrayFile => victim.stray_files().iter().try_for_each(|file| remove(file))?,
             // This fails if the member was replaced.
             Breakage::BadImage => drop(self.set_image(victim, victim.image()?).await),
             Breakage::Finalizer => {

@@ -161,6 +161,9 @@ pub struct Replacement {
     /// The last node of its pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
+    /// What was wrong with it, if it was down.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// When it was removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,

@@ -114,7 +114,7 @@ pub(super) fn question(view: &ClusterView<'_>) -> Option<Question> {
     };
     Some(Question {
         subject: Subject::Compaction,
-        problem: format!("etcd is full, but its live keys take only about {live} % of the quota"),
+        problem: format!("etcd is full, and its live keys take about {live} % of the quota"),
         effect: "the operator compacts and defragments, and etcd accepts writes again".into(),
         gives_up: format!("reading and watching revisions {first} to {last} in etcd; {in_store}"),
         approval: approval(view, usage, is_saved),
