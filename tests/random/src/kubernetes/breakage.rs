@@ -179,7 +179,7 @@ impl World<'_> {
             Breakage::FullNode => self.open_node(victim.node).await?,
             Breakage::DamagedData => {}
             // The nodes stay closed until the member is back, because its deadline has passed.
-            Breakage::StrayFile => victim.stray_files().iter().try_for_each(|file| remove(file))?,
+            Breakage::StrayFile => victim.stray_files().iter().try_for_each(fs::remove_file)?,
             // This fails if the member was replaced.
             Breakage::BadImage => drop(self.set_image(victim, victim.image()?).await),
             Breakage::Finalizer => {
