@@ -228,15 +228,20 @@ async fn the_last_node_gets_replace_after_from_the_return_of_the_quorum() -> Res
         let counted = Duration::from_secs(u64::try_from(counted)? + 1);
         let returned = Instant::now();
         cut_off_from_peers(sandbox, second, false).await?;
-        is_removed(&cluster, &last).await?;
+        // No node is free for it, so the member stays.
+        until("a successor's pod", TIMEOUT, async || {
+            let count = cluster.pods().await?.len();
+            Ok(Poll::ready_if(count == 4, || format!("{count} pods")))
+        })
+        .await?;
 
         // The member may have been down for a moment before the quorum was lost.
         let took = returned.elapsed() + counted;
-        ensure!(took >= REPLACE_AFTER, "{last} was removed {took:?} after the quorum's return");
+        ensure!(took >= REPLACE_AFTER, "{last} was due {took:?} after the quorum's return");
         replace_after(&cluster, NEVER).await?;
         restore_nodes(sandbox).await?;
         let kept = before.names().intersection(&cluster.ready(3).await?.names()).count();
-        ensure!(kept == 2, "{kept} of the two others are left");
+        ensure!(kept == 3, "only {kept} members are left");
         Ok(())
     })
     .await
