@@ -173,5 +173,5 @@ async fn deletions_and_compactions_by_hand_are_noticed_while_etcd_is_full(versio
     assert_eq!(compacted.databases[&3].defragmented, None, "it is defragmented again");
 
     tasks.with_usage(databases(5), Some(&etcd), at(80));
-    assert_eq!(tasks.usage, None, "it is measured anew when etcd is full again");
+    assert_eq!(tasks.usage, None, "it is measured again the next time etcd is full");
 }
