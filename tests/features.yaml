@@ -54,7 +54,7 @@
     no writes at rest: idle::a_cluster_waits_for_a_quota_and_then_comes_to_rest
 
 - area: objects and members of others
-  code: [operator/src/observe/foreign_services.rs, operator/src/observe/name_clash.rs]
+  code: [operator/src/observe/clients/foreign_services.rs, operator/src/observe/name_clash.rs]
   features:
     foreign pods: lifecycle::two_small_clusters_follow_their_specs_and_one_is_deleted
     clashing names: name_clash::clients_never_reach_the_members_of_a_cluster_that_is_named_like_their_service
@@ -75,7 +75,7 @@
     - operator/src/apply/takeover
     - operator/src/apply/volume_sizes
     - operator/src/observe/earlier_cluster.rs
-    - operator/src/observe/refused_sizes.rs
+    - operator/src/observe/members/refused_sizes.rs
     - restore-init/src/guard
   features:
     members on volumes: volumes::members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills
@@ -85,7 +85,7 @@
     hibernation: volumes::members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills
 
 - area: nodes
-  code: [operator/src/observe/nodes.rs, operator/src/observe/outages.rs]
+  code: [operator/src/observe/nodes.rs, operator/src/observe/members/outages.rs]
   features:
     a dead zone: nodes::zone_loss::the_log_outlasts_a_dead_zone_and_then_the_loss_of_all_members
     node reboots: nodes::a_cluster_outlasts_the_drain_the_partition_and_the_reboot_of_a_node
@@ -96,7 +96,7 @@
   code:
     - operator/src/controllers/pod_shutdown.rs
     - operator/src/observe/nodes.rs
-    - operator/src/observe/pod_shutdown.rs
+    - operator/src/observe/members/pod_shutdown.rs
     - operator/src/resources/disruption_budget.rs
     - operator/src/resources/pre_stop.rs
     - restore-init
@@ -122,8 +122,8 @@
 
 - area: maintenance
   code:
-    - operator/src/observe/corruption.rs
-    - operator/src/observe/databases.rs
+    - operator/src/observe/etcd/corruption.rs
+    - operator/src/observe/members/databases.rs
     - operator/src/observe/maintenance_tasks
     - operator/src/status/alarms.rs
     - operator/src/status/maintenance_events.rs
@@ -161,7 +161,7 @@
     - backup-sidecar
     - operator/src/apply/drill
     - operator/src/apply/sidecar
-    - operator/src/observe/drill.rs
+    - operator/src/observe/backups/drill.rs
     - operator/src/resources/drill.rs
     - operator/src/resources/sidecar
     - operator/src/status/drills
@@ -225,7 +225,7 @@
     the etcd of kubeadm: kubeadm::the_etcd_of_kubeadm_is_backed_up_by_the_example_cron_job_restored_and_joined_by_a_node
 
 - area: restores in place and the kubectl plugin
-  code: [crates/kubectl-etcd, operator/src/controllers/etcd_restore, operator/src/apply/restore_source/check.rs]
+  code: [crates/kubectl-etcd, operator/src/controllers/etcd_restore, operator/src/inquire/restore_source/check.rs]
   features:
     a restore in place and its undo: in_place::a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_write
     a lock that has changed hands: in_place::a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_write
@@ -272,10 +272,10 @@
     - operator/src/apply/leave_adopted.rs
     - operator/src/controllers/freeze.rs
     - operator/src/observe/adoption
-    - operator/src/observe/copy_source.rs
-    - operator/src/observe/old_etcd.rs
-    - operator/src/observe/old_members.rs
-    - operator/src/observe/short_names.rs
+    - operator/src/observe/old_cluster/copy_source.rs
+    - operator/src/observe/adoption/old_etcd.rs
+    - operator/src/observe/old_cluster/old_members.rs
+    - operator/src/observe/etcd/short_names.rs
     - restore-init/src/guard
   features:
     moving from a subchart: adoption::manual::a_subchart_moves_by_the_commands_of_the_manual_and_keeps_its_quorum

@@ -3,7 +3,8 @@
 //! No other program of this project calls the Kubernetes API. Each layer imports only those below it:
 //!
 //! ```text
-//! process > controllers > apply > status > observe > sidecar > certificates > resources > record > spec > k8s
+//! process > controllers > inquire > apply > status > effective > observe > sidecar > certificates > resources >
+//! record > spec > k8s
 //! ```
 //!
 //! # Terms
@@ -24,7 +25,9 @@ pub mod apply;
 pub mod certificates;
 pub mod clock;
 pub mod controllers;
+pub mod effective;
 pub mod error;
+pub mod inquire;
 pub mod k8s;
 pub mod metrics;
 pub mod observe;

@@ -56,10 +56,9 @@
 //! # Where a change goes
 //!
 //! - **A rule for the members of a cluster with a quorum** is a file in `running/`. It takes a `ClusterView`, and gets a
-//!   place in the ordered list in `running/serving.rs`. Rules that must work without a quorum take `Inputs`.
+//!   place in the ordered list in `running/serving.rs`. Rules that must work without a quorum take the [`Input`].
 //! - **An unhealthy member** needs no rule: `members/deadline.rs` replaces it, and lists the exceptions.
-//! - **An input** is a field of [`Circumstances`] unless it belongs to the spec or to what is observed.
-//!   `values/inputs.rs` carries it to the rules.
+//! - **An input** is a field of [`Observed`] if Kubernetes, etcd or the sidecar shows it, and otherwise of [`Input`].
 
 mod decision;
 mod members;
@@ -72,21 +71,18 @@ mod values;
 pub use decision::plan;
 pub use members::clock::{Clock, Downtime, Restart, Stage};
 pub use members::cluster_view::template_for_new_pods;
-pub use members::deadline::{Exception, MOST_FAILED_JOINS, Prospect, REPLAY_TIME};
+pub use members::deadline::{MOST_FAILED_JOINS, REPLAY_TIME};
 pub use members::descriptions::list;
 pub use members::quorum_loss::{approval, is_all_lost};
 pub use members::revisions::MAX_LAG;
 pub use recovering::last_resort::last_resort;
 pub use recovering::recovery::recovery_needs_approval;
-pub use running::outlook::prospects;
 pub use running::rollout::{image_for_new_pods, rollout_problem, version_refusal};
 pub use running::rollout::{refusal_needs_user, rollout_needs_user};
-pub use running::shutdown::must_keep_running;
 pub use values::backups::{
     Archive, BackupRef, DataPosition, OrderRetry, OrderState, OrderStep, ReadBack, RestoreSource,
     UnusableBackup,
 };
-pub use values::circumstances::{Circumstances, InPlace, UnusableCertificates};
 pub use values::commands::{etcdctl_command, status_command};
 pub use values::databases::{
     Alarm, AlarmKind, AutoCompaction, Database, DatabaseState, FailedTask, MaintenanceTask,
@@ -94,6 +90,7 @@ pub use values::databases::{
 };
 pub use values::desired::{APPROVAL, Desired, OldMembers, QuorumLossPolicy};
 pub use values::healing::{Healing, InTheWay, Outage};
+pub use values::input::{InPlace, Input, UnusableCertificates};
 pub use values::modes::{Mode, Modes, Storage};
 pub use values::node::{NodeState, UNUSUAL_WAIT};
 pub use values::observed::{
@@ -102,6 +99,7 @@ pub use values::observed::{
 };
 pub use values::plan::{ImageToPull, Phase, Plan, PodData, RecordChange, Requeue, Step};
 pub use values::preflight::Preflight;
+pub use values::prospect::{Exception, Prospect};
 pub use values::question::{Question, Subject, resolve_command};
 pub use values::record::{
     FailedTemplate, Hibernation, InPlaceRestore, Record, RecordedMember, Restore, RestoreCause,

@@ -27,10 +27,12 @@ use crate::certificates::secrets::SecretStore;
 use crate::clock::now;
 use crate::error::Error;
 use crate::k8s::watches::Caches;
-use crate::observe::last_authentication::{DesiredAuthentication, LastAuthentication, was_on};
+use crate::observe::clients::last_authentication::{
+    DesiredAuthentication, LastAuthentication, was_on,
+};
 use crate::observe::state::ClusterState;
 use crate::sidecar::pins::cluster_in;
-use crate::spec::{SpecProblem, ValidatedCluster};
+use crate::spec::{Effective, SpecProblem};
 use crate::status::outcome::StepOutcome;
 
 /// Turns authentication on before a step that lets clients reach a first member, whether that is empty or restored. The
@@ -148,7 +150,7 @@ fn is_refusal(error: &etcd::Error) -> bool {
 }
 
 /// Whether every pod of the backup sidecar was created with the Secret that has root's password, if it needs one.
-fn sidecar_has_user(caches: &Caches, cluster: &ValidatedCluster, current: &ClusterState) -> bool {
+fn sidecar_has_user(caches: &Caches, cluster: &Effective, current: &ClusterState) -> bool {
     let Some(secret) = &current.certificates.tls.user else { return true };
     let name = objects::backup_sidecar(&cluster.name.name);
     let key = ObjectRef::<Deployment>::new(&name).within(&cluster.name.namespace);
@@ -298,7 +300,7 @@ async fn grant(
 /// Switches authentication off, and then forgets that the operator had switched it on.
 async fn switch_off(
     client: &Client,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     member: &MemberClient,
 ) -> Result<(), Error> {
     let failed = |source| Error::Etcd { what: "switching authentication off", source };

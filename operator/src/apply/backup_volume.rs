@@ -17,9 +17,9 @@ use crate::apply::volume_sizes::request_size;
 use crate::error::Error;
 use crate::k8s::cache::Cache;
 use crate::k8s::objects::Objects;
-use crate::observe::refused_sizes::RefusedSizes;
+use crate::observe::members::refused_sizes::RefusedSizes;
 use crate::resources::sidecar::volume;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::backup::BackupVolume;
 
 const KIND: &str = "PersistentVolumeClaim";
@@ -27,13 +27,13 @@ const KIND: &str = "PersistentVolumeClaim";
 /// The `PersistentVolumeClaim` of one cluster's backup volume.
 pub struct BackupClaim<'a> {
     claims: Objects<PersistentVolumeClaim>,
-    cluster: &'a ValidatedCluster,
+    cluster: &'a Effective,
     name: String,
 }
 
 impl<'a> BackupClaim<'a> {
     /// For the backup volume of this cluster.
-    pub fn new(client: &Client, cluster: &'a ValidatedCluster) -> Self {
+    pub fn new(client: &Client, cluster: &'a Effective) -> Self {
         let claims = Objects::new(client, &cluster.name.namespace);
         Self { claims, cluster, name: objects::backup_claim(&cluster.name.name) }
     }

@@ -18,9 +18,9 @@ use crate::k8s::cluster_status;
 use crate::k8s::owner::{is_orphan, is_owned};
 use crate::k8s::watches::Caches;
 use crate::observe::earlier_cluster::EarlierCluster;
-use crate::observe::modes::{annotated_tls, tls_of_pod};
+use crate::observe::members::modes::{annotated_tls, tls_of_pod};
 use crate::spec::modes::{recorded, to_status};
-use crate::spec::{ValidatedCluster, source, validate};
+use crate::spec::{Spec, source};
 
 /// Returns whether the status was written.
 pub async fn record(client: &Client, caches: &Caches, cluster: &Cluster) -> Result<bool, Error> {
@@ -75,7 +75,7 @@ fn of_url(url: &[u8]) -> TlsMode {
 
 /// A cluster has members but no record if its status was lost.
 fn of_own_members(caches: &Caches, cluster: &Cluster) -> Option<Defaults> {
-    let ValidatedCluster { name, uid, .. } = validate(cluster);
+    let Spec { name, uid, .. } = Spec::validate(cluster);
     let mut pods = caches.pods.of_cluster(&name);
     pods.retain(|it| {
         is_owned(&it.metadata, &uid) && it.labels().get(labels::NODE) == it.metadata.name.as_ref()
@@ -92,7 +92,7 @@ async fn of_clients(
     caches: &Caches,
     cluster: &Cluster,
 ) -> Result<Defaults, Error> {
-    let validated = validate(cluster);
+    let validated = Spec::validate(cluster);
     let (name, namespace, uid) = (&validated.name.name, &validated.name.namespace, &validated.uid);
     let service =
         caches.services.get(&ObjectRef::new(&objects::client_service(name)).within(namespace));

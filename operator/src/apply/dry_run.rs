@@ -11,7 +11,7 @@ use crate::resources::compute::MEMBER;
 use crate::resources::member_start::{MemberStart, RestoreOrigin};
 use crate::resources::pod::member_pod;
 use crate::resources::volume::member_claim;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// The purpose of the calls that create a member's PVC.
 pub const CREATING_A_CLAIM: &str = "creating a claim";
@@ -21,7 +21,7 @@ pub struct DryRun<'a> {
     /// The Kubernetes API.
     pub client: &'a Client,
     /// The spec of new members.
-    pub cluster: &'a ValidatedCluster,
+    pub cluster: &'a Effective,
     /// Image of the guard.
     pub init_image: &'a str,
     /// The member's number.

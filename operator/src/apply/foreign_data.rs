@@ -75,8 +75,8 @@ mod tests {
     use super::*;
     use crate::k8s::fake_api_server::FakeApiServer;
     use crate::observe::pods::fixture::{exited, guarded, refused_data};
+    use crate::observe::pods::volumes::is_ours;
     use crate::observe::state::fixture::state;
-    use crate::observe::volumes::is_ours;
 
     const CLAIM: &str = "/api/v1/namespaces/shop/persistentvolumeclaims/data-kv-0003";
 

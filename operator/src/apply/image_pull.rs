@@ -16,18 +16,18 @@ use crate::k8s::objects::Objects;
 use crate::k8s::owner::is_owned;
 use crate::k8s::{is_unacceptable, message};
 use crate::metrics::{IMAGE_PULL_BEGUN, IMAGE_PULL_ENDED, Metrics, StepResult};
-use crate::observe::revisions::pulled_image;
+use crate::observe::members::revisions::pulled_image;
 use crate::observe::state::ClusterState;
 use crate::resources::compute::IMAGE_PULL;
 use crate::resources::image_pull::pull_pod;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// Deletes pods that no longer serve the plan, then creates the one that it needs. Returns why the API server refuses
 /// that pod, if so. `may_ask`: it has not refused such a pod a moment ago.
 pub async fn follow_plan(
     client: &Client,
     metrics: &Metrics,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     current: &ClusterState,
     wanted: Option<&ImageToPull>,
     may_ask: bool,
@@ -117,7 +117,7 @@ mod tests {
             "containers": []});
         let read = |name: &str| Arc::new(serde_json::from_value(pod(name, &spec)).unwrap());
         ClusterState {
-            name: validate(&cluster).name,
+            name: validate(&cluster).followed.name,
             cluster: Arc::new(cluster),
             pods: BTreeMap::from([(2, read("orders-0002"))]),
             claims: BTreeMap::new(),
@@ -128,14 +128,7 @@ mod tests {
             copied: None,
             etcd: EtcdState { answers: BTreeMap::new(), ..EtcdState::default() },
             observed: Observed::default(),
-            chosen: None,
             restore_request: None,
-            preflight: planner::Preflight::default(),
-            healing: planner::Healing::default(),
-            replication: BTreeMap::new(),
-            downtimes: Vec::new(),
-            drained: [].into(),
-            move_limits: crate::resources::placement::NodeLimits::default(),
             certificates: Arc::default(),
         }
     }

@@ -6,7 +6,7 @@ use etcd::{Member, MemberClient, MemberList};
 use planner::names::ClusterName;
 
 use crate::observe::etcd::EtcdState;
-use crate::observe::old_members::is_own;
+use crate::observe::old_cluster::old_members::is_own;
 
 /// The state of the membership.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Creates and deletes [probes](crate::observe::node_probes). A failure is only logged: without a probe, the operator
+//! Creates and deletes [probes](crate::observe::members::node_probes). A failure is only logged: without a probe, the operator
 //! waits for the node's next heartbeat.
 
 use std::sync::Arc;
@@ -8,16 +8,16 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt};
 
 use crate::k8s::objects::Objects;
-use crate::observe::node_probes::NodeProbes;
+use crate::observe::members::node_probes::NodeProbes;
 use crate::resources::compute::IMAGE_PULL;
 use crate::resources::node_probe::probe_pod;
-use crate::spec::ValidatedCluster;
+use crate::spec::Spec;
 
 /// Deletes those in `there` that are not awaited, and creates the wanted ones. The members' pods must have been read
 /// from the API server before, since a probe proves nothing about a later deletion.
 pub async fn follow(
     client: &Client,
-    cluster: &ValidatedCluster,
+    cluster: &Spec,
     probes: &mut NodeProbes,
     there: &[Arc<Pod>],
     now: Timestamp,
@@ -54,7 +54,7 @@ mod tests {
     const PODS: &str = "/api/v1/namespaces/shop/pods";
     const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
-    fn cluster() -> ValidatedCluster {
+    fn cluster() -> crate::spec::Effective {
         let metadata = json!({"name": "orders", "namespace": "shop", "uid": "u-1"});
         validate(
             &serde_json::from_value(json!({"metadata": metadata, "spec": {"size": 3}})).unwrap(),

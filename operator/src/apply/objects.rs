@@ -27,14 +27,14 @@ use crate::k8s::watches::Caches;
 use crate::observe::state::{ClusterState, without_service_labels};
 use crate::resources::owner::is_garbage;
 use crate::resources::{disruption_budget, services};
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// Applies these objects. The client Service exists only once the cluster has served, because from
 /// then on its data counts.
 pub async fn apply_all(
     client: &Client,
     caches: &Caches,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     current: &ClusterState,
 ) -> Result<(), Error> {
     let (services, budgets) = (&caches.services, &caches.budgets);
@@ -61,7 +61,7 @@ pub async fn apply_all(
 async fn end_load_balancer(
     client: &Client,
     cache: &Cache<Service>,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     wanted: &Service,
 ) -> Result<(), Error> {
     let there = cache.get(&ObjectRef::from_obj(wanted));
@@ -79,7 +79,7 @@ async fn end_load_balancer(
 pub async fn give_up_name(
     client: &Client,
     caches: &Caches,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
 ) -> Result<(), Error> {
     let service = caches.services.get(&ObjectRef::from_obj(&services::headless_service(cluster)));
     let Some(own) = service.filter(|it| is_owned(it.meta(), &cluster.uid)) else { return Ok(()) };
@@ -109,7 +109,7 @@ pub async fn add_service_labels(
 pub async fn apply_one<K: Namespaced + Serialize + Cached>(
     client: &Client,
     cache: &Cache<K>,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     wanted: K,
 ) -> Result<(), Error> {
     let mut wanted = wanted;

@@ -20,12 +20,12 @@ use crate::k8s::{is_not_found, is_refused};
 use crate::observe::state::ClusterState;
 use crate::resources::pod::{ManagedKeys, managed_keys};
 use crate::resources::pod_settings::without_time_limits;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// Applies the spec's metadata to the pods that exist.
 pub async fn follow_spec(
     client: &Client,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     current: &ClusterState,
 ) -> Result<(), Error> {
     let pods = Objects::<Pod>::new(client, &cluster.name.namespace);
@@ -60,7 +60,7 @@ async fn patch(
 }
 
 /// The change of a pod's metadata, as a merge patch.
-fn difference(pod: &Pod, cluster: &ValidatedCluster) -> Option<Map<String, Value>> {
+fn difference(pod: &Pod, cluster: &Effective) -> Option<Map<String, Value>> {
     let noted = pod.annotations().get(annotations::GIVEN);
     let before: ManagedKeys =
         noted.and_then(|noted| serde_json::from_str(noted).ok()).unwrap_or_default();

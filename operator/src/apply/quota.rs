@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod};
 
 use crate::error::Error;
 use crate::k8s::message;
-use crate::observe::volumes::requested;
+use crate::observe::pods::volumes::requested;
 
 const EXCEEDED: &str = "exceeded quota";
 /// One object, in thousandths.

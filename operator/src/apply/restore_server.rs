@@ -18,14 +18,14 @@ use crate::apply::sidecar::BackupContext;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::delete::remove;
-use crate::observe::kubelet_message::why_waiting;
 use crate::observe::nodes::{Nodes, by_pod};
+use crate::observe::pods::kubelet_message::why_waiting;
 use crate::observe::scheduler_message::without_preemption;
 use crate::resources::sidecar::container::COPY;
 use crate::resources::sidecar::deployment::RestartTriggers;
 use crate::resources::sidecar::mode::{SidecarMode, SourceVolume};
 use crate::resources::sidecar::{config, deployment, service};
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::restore::BackupQuery;
 
@@ -135,7 +135,7 @@ impl RestoreServer<'_> {
 
     /// The cluster, with the labels and annotations that the running server has: new ones would restart it in the middle of
     /// a download.
-    fn with_running_metadata(&self) -> Box<ValidatedCluster> {
+    fn with_running_metadata(&self) -> Box<Effective> {
         let at = self.backups;
         let mut cluster = Box::new(at.cluster.clone());
         let has_started = self.pods_that_may_answer().iter().any(|pod| has_started(pod));

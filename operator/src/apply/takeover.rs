@@ -31,7 +31,7 @@ use crate::resources::owner::owned_by;
 use crate::spec::SpecProblem;
 use crate::spec::confirmation::is_confirmed;
 use crate::spec::source::{self, Search};
-use crate::spec::{origin, validate};
+use crate::spec::{Spec, origin};
 use crate::status::later_data;
 
 /// Takes over what an earlier cluster has left, if the user has approved that. Returns whether
@@ -56,7 +56,7 @@ pub async fn carry_out(client: &Client, caches: &Caches, cluster: &Cluster) -> R
         return Ok(is_new && !is_asking && reserve(client, cluster, &earlier).await?);
     }
     reserve(client, cluster, &earlier).await?;
-    let validated = validate(cluster);
+    let validated = Spec::validate(cluster);
     let namespace = &validated.name.namespace;
     let (claims, pods) = (
         Objects::<PersistentVolumeClaim>::new(client, namespace),

@@ -10,8 +10,8 @@ use crate::error::Error;
 use crate::k8s::objects::Objects;
 use crate::k8s::owner::is_owned;
 use crate::k8s::{finalizer, is_not_found};
+use crate::observe::pods::volumes::MemberVolumes;
 use crate::observe::state::ClusterState;
-use crate::observe::volumes::MemberVolumes;
 
 /// Removes the owner reference that releases up to 0.1.2 wrote. This is done even for a paused cluster, because its
 /// deletion would otherwise delete the volumes.

@@ -28,7 +28,7 @@ use crate::k8s::watches::{Caches, ReadFrom};
 use crate::pace::Pace;
 use crate::spec::modes::TlsProgress;
 use crate::spec::tls::TlsSettings;
-use crate::spec::{keeps_data, validate};
+use crate::spec::{Effective, Spec, keeps_data};
 
 /// Secrets are not watched. Those that the operator writes are read again after this time.
 const REREAD: SignedDuration = SignedDuration::from_mins(5);
@@ -184,7 +184,7 @@ pub async fn ensure(
     {
         return Ok(Arc::clone(&last.certificates));
     }
-    let mut validated = validate(cluster);
+    let mut validated = Effective::without_members(Spec::validate(cluster));
     validated.desired.paused = is_held;
     let secrets = SecretLoader { client, caches, settings, cluster, validated: &validated, now };
     let loaded = match secrets.load().await {

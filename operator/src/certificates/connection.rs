@@ -15,7 +15,7 @@ use crate::certificates::problem::CertificateProblem;
 use crate::certificates::secrets::{CURRENT, GATEWAY, SecretStore, TRUSTED, new_password, text};
 use crate::error::Error;
 use crate::k8s::is_refused;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::store_access::Data;
 
 /// Key of the URL of the Service for clients. etcdctl has the same word.
@@ -46,7 +46,7 @@ pub fn is_due(cluster: &Cluster) -> bool {
 /// The Secret, as it was read. Members do not need it, so it is no error if Kubernetes refuses it.
 pub struct ConnectionSecret<'a> {
     store: SecretStore<'a>,
-    cluster: &'a ValidatedCluster,
+    cluster: &'a Effective,
     there: Result<Option<Secret>, CertificateProblem>,
     /// The Secret is from an earlier cluster of the name, so it does not say whether this one has authentication.
     is_inherited: bool,
@@ -56,7 +56,7 @@ impl<'a> ConnectionSecret<'a> {
     /// Reads the Secret. `takes_over`: the cluster continues on the volumes of an earlier one.
     pub async fn read(
         store: SecretStore<'a>,
-        cluster: &'a ValidatedCluster,
+        cluster: &'a Effective,
         takes_over: bool,
     ) -> Result<Self, Error> {
         let (name, mut is_inherited) = (name(cluster), false);
@@ -129,7 +129,7 @@ fn problem(error: &Error) -> CertificateProblem {
 }
 
 /// Takes the user out of the Secret, once etcd's authentication is off.
-pub async fn forget_user(store: &SecretStore<'_>, cluster: &ValidatedCluster) -> Result<(), Error> {
+pub async fn forget_user(store: &SecretStore<'_>, cluster: &Effective) -> Result<(), Error> {
     let name = name(cluster);
     let Some(there) = store.owned(&name).await?.filter(|there| user(there).is_some()) else {
         return Ok(());
@@ -145,7 +145,7 @@ pub fn user(secret: &Secret) -> Option<User> {
     Some(User::new(name?, password?))
 }
 
-fn name(cluster: &ValidatedCluster) -> String {
+fn name(cluster: &Effective) -> String {
     objects::connection(&cluster.name.name)
 }
 
@@ -155,7 +155,7 @@ fn is_written(there: &Secret, wanted: &Data) -> bool {
 }
 
 /// The URL of the Service for clients, as pods of every namespace reach it.
-fn url(cluster: &ValidatedCluster, reach: &UrlScheme) -> String {
+fn url(cluster: &Effective, reach: &UrlScheme) -> String {
     let service = objects::client_service(&cluster.name.name);
     let domain = reach.domain.as_ref().map_or_default(|domain| format!(".{domain}"));
     reach.url(&format!("{service}.{}.svc{domain}", cluster.name.namespace), ports::CLIENT)

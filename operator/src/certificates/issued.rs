@@ -29,7 +29,7 @@ use crate::certificates::{authorities, x509};
 use crate::error::Error;
 use crate::k8s::is_refused;
 use crate::spec::tls::{CLIENT_PAIR, STANDARD_KEYS, TlsSecret, TlsSettings};
-use crate::spec::{ValidatedCluster, certificate_names};
+use crate::spec::{Effective, certificate_names};
 
 /// etcd takes the common name of a client's certificate for its user.
 const ROOT: &str = "root";
@@ -48,7 +48,7 @@ pub struct CertificateIssuer<'a> {
     /// The cluster's Secrets.
     pub store: SecretStore<'a>,
     /// The cluster.
-    pub cluster: &'a ValidatedCluster,
+    pub cluster: &'a Effective,
     /// The cluster domain.
     pub domain: &'a str,
     /// How long new certificates are valid.
@@ -81,7 +81,7 @@ pub struct IssuedCertificates {
 type Signed = (CertificateAuthority, Option<OrderedCertificate>);
 
 /// What pods are made with. It depends on names alone, not on the Secrets' content.
-pub fn settings(cluster: &ValidatedCluster) -> TlsSettings {
+pub fn settings(cluster: &Effective) -> TlsSettings {
     let name = &cluster.name.name;
     let encrypted = UrlScheme { encrypted: true, domain: None };
     TlsSettings {
@@ -255,7 +255,7 @@ fn request(common_name: &str, names: Vec<String>, purpose: Purpose) -> Certifica
 }
 
 /// The common name of a cluster's CA. It may have 64 characters.
-fn common_name(cluster: &ValidatedCluster, of: &str) -> String {
+fn common_name(cluster: &Effective, of: &str) -> String {
     let name = &cluster.name;
     format!("etcd {of} of {}/{}", name.namespace, name.name).chars().take(64).collect()
 }

@@ -34,7 +34,7 @@ use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
 use crate::spec::store_access::Data;
 use crate::spec::tls::TlsSettings;
-use crate::spec::{ValidatedCluster, source};
+use crate::spec::{Effective, source};
 
 /// What the operator's flags say of certificates.
 pub struct CertificateSettings {
@@ -111,7 +111,7 @@ pub struct SecretLoader<'a> {
     /// The cluster.
     pub cluster: &'a Cluster,
     /// The same, validated. It is paused if nothing may be written.
-    pub validated: &'a ValidatedCluster,
+    pub validated: &'a Effective,
     /// The time.
     pub now: Timestamp,
 }

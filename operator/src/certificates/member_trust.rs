@@ -14,7 +14,7 @@ use crate::certificates::x509::chain;
 use crate::k8s::containers::{ETCD_CONTAINER, container, has_restarted, never_ran};
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::tls::CertificateRole;
 
 /// How far a node's clock may be behind that of a CA.
@@ -55,7 +55,7 @@ pub enum LoadedCa {
 }
 
 /// The running members of a cluster.
-pub fn started(caches: &Caches, cluster: &ValidatedCluster, domain: &str) -> Vec<MemberTrust> {
+pub fn started(caches: &Caches, cluster: &Effective, domain: &str) -> Vec<MemberTrust> {
     let pods = caches.pods.of_cluster(&cluster.name);
     let runs = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && !never_ran(pod);
     let ours = pods.iter().filter(|pod| is_owned(&pod.metadata, &cluster.uid) && runs(pod));
@@ -65,7 +65,7 @@ pub fn started(caches: &Caches, cluster: &ValidatedCluster, domain: &str) -> Vec
 }
 
 /// `None` if the pod is not a member's.
-pub(super) fn read(pod: &Pod, cluster: &ValidatedCluster, domain: &str) -> Option<MemberTrust> {
+pub(super) fn read(pod: &Pod, cluster: &Effective, domain: &str) -> Option<MemberTrust> {
     let name = pod.name_any();
     let number = cluster.name.number(&name)?;
     let initial = pod.annotations().get(annotations::INITIAL_CLUSTER)?;

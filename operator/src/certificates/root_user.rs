@@ -9,7 +9,7 @@ use crate::certificates::problem::CertificateProblem;
 use crate::certificates::secrets::{BASIC_AUTH, SecretStore, new_password};
 use crate::error::Error;
 use crate::k8s::is_refused;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::pod_template::hash;
 
 /// Where root's password is.
@@ -29,7 +29,7 @@ impl RootSecret<'_> {
     pub async fn read(
         &self,
         store: &SecretStore<'_>,
-        cluster: &ValidatedCluster,
+        cluster: &Effective,
     ) -> Result<Result<Option<(User, String)>, CertificateProblem>, Error> {
         let Self { name, is_named, is_needed, may_create } = *self;
         let is_paused = cluster.desired.paused;
@@ -99,7 +99,7 @@ mod tests {
 
     const PATH: &str = "/api/v1/namespaces/shop/secrets/etcd-root";
 
-    fn cluster() -> ValidatedCluster {
+    fn cluster() -> Effective {
         let cluster: Cluster = serde_json::from_value(json!({
             "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
             "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"}, "spec": {"size": 3},

@@ -19,7 +19,7 @@ use crate::k8s::objects::Objects;
 use crate::k8s::owner::{expect_version, is_orphan, is_owned};
 use crate::resources;
 use crate::resources::owner::{is_garbage, owned_by};
-use crate::spec::ValidatedCluster;
+use crate::spec::Spec;
 use crate::spec::store_access::Data;
 use crate::spec::tls::{CertificateRole, SecretKeys};
 
@@ -97,12 +97,12 @@ impl SecretContent {
 #[derive(Clone, Copy)]
 pub struct SecretStore<'a> {
     client: &'a Client,
-    cluster: &'a ValidatedCluster,
+    cluster: &'a Spec,
 }
 
 impl<'a> SecretStore<'a> {
     /// Reads nothing yet.
-    pub fn new(client: &'a Client, cluster: &'a ValidatedCluster) -> Self {
+    pub fn new(client: &'a Client, cluster: &'a Spec) -> Self {
         Self { client, cluster }
     }
 
@@ -213,7 +213,7 @@ impl<'a> SecretStore<'a> {
 }
 
 /// A Secret that the cluster owns.
-pub fn secret(cluster: &ValidatedCluster, name: &str, type_: &str, data: Data) -> Secret {
+pub fn secret(cluster: &Spec, name: &str, type_: &str, data: Data) -> Secret {
     Secret {
         metadata: resources::metadata(cluster, name.to_owned()),
         type_: Some(type_.to_owned()),

@@ -27,7 +27,7 @@ use crate::spec::backup_defaults::DefaultBucket;
 use crate::spec::pod_template::hash;
 use crate::spec::store_access::{CaSource, CredentialKeys, CredentialsFormat, Data, StoreAccess};
 use crate::spec::store_proxy::StoreProxy;
-use crate::spec::{ValidatedCluster, store_access};
+use crate::spec::{Effective, store_access};
 
 /// The operator's certificate for calls to a sidecar.
 #[derive(Clone, PartialEq, Eq)]
@@ -50,12 +50,12 @@ pub struct ReadySecrets {
 pub struct SidecarSecrets<'a> {
     client: &'a Client,
     store: SecretStore<'a>,
-    cluster: &'a ValidatedCluster,
+    cluster: &'a Effective,
 }
 
 impl<'a> SidecarSecrets<'a> {
     /// Reads nothing yet.
-    pub fn new(client: &'a Client, cluster: &'a ValidatedCluster) -> Self {
+    pub fn new(client: &'a Client, cluster: &'a Effective) -> Self {
         Self { client, store: SecretStore::new(client, cluster), cluster }
     }
 
@@ -299,7 +299,7 @@ impl<'a> SidecarSecrets<'a> {
     }
 }
 
-fn server_certificate(cluster: &ValidatedCluster) -> CertificateRequest {
+fn server_certificate(cluster: &Effective) -> CertificateRequest {
     let (name, namespace) = (&cluster.name.name, &cluster.name.namespace);
     let service = objects::backup_sidecar(name);
     let host = objects::backup_sidecar_host(name, namespace);
@@ -312,7 +312,7 @@ fn server_certificate(cluster: &ValidatedCluster) -> CertificateRequest {
 }
 
 /// The sidecar of a cluster serves only a client with this name.
-fn client_certificate(cluster: &ValidatedCluster) -> CertificateRequest {
+fn client_certificate(cluster: &Effective) -> CertificateRequest {
     let host = objects::backup_client_host(&cluster.name.name, &cluster.name.namespace);
     CertificateRequest { common_name: host.clone(), names: vec![host], purpose: Purpose::Client }
 }

@@ -14,7 +14,7 @@ use crate::certificates::secrets::SecretContent;
 use crate::certificates::served::OrderedCertificate;
 use crate::certificates::x509::chain;
 use crate::spec::tls::{CertificateRole, TlsSecret, TlsSettings};
-use crate::spec::{ValidatedCluster, certificate_names};
+use crate::spec::{Effective, certificate_names};
 
 /// The Secrets that `spec.TLS.static` names.
 pub struct UserSecrets {
@@ -35,7 +35,7 @@ pub struct UserSecrets {
 /// What certificates are checked against.
 pub struct CertificateCheck<'a> {
     /// The cluster.
-    pub cluster: &'a ValidatedCluster,
+    pub cluster: &'a Effective,
     /// The cluster domain.
     pub domain: &'a str,
     /// The members that run.

@@ -10,7 +10,7 @@ use api::resources::{Cluster, status::Phase};
 use planner::Requeue;
 
 use crate::error::Error;
-use crate::observe::copy_source::frozen;
+use crate::observe::old_cluster::copy_source::frozen;
 use crate::pace::{Pace, Waiting};
 use crate::spec::in_place;
 

@@ -33,7 +33,6 @@ use crate::k8s::requests::Urgency;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::k8s::{finalizer, is_namespace_ending};
 use crate::observe::history::History;
-use crate::observe::in_place;
 use crate::observe::state::ClusterState;
 use crate::status::outcome::StepOutcome;
 
@@ -135,11 +134,10 @@ async fn one_step(
     {
         return Ok(Action::requeue(CAUGHT_UP));
     }
-    if postponed.keep(Box::pin(start::record(&decided, ctx, history)).await) == Some(true) {
+    if postponed.keep(Box::pin(start::record(&decided, ctx)).await) == Some(true) {
         return Ok(Action::requeue(CAUGHT_UP));
     }
-    let desired = in_place::read(&decided.current, now()).desired(&decided.cluster.desired);
-    let stay = planner::must_keep_running(&desired, &decided.current.observed, now());
+    let stay = decided.plan.must_stay.clone();
     ctx.waiting.decide(&decided.current, &stay);
     if is_prepared {
         match Box::pin(modes::update(&decided, key, ctx, history)).await {
@@ -186,7 +184,7 @@ async fn one_step(
     let is_near = evidence::is_about_to_change(&decided.current, history);
     let requeue = if is_near { Requeue::Soon } else { decided.plan.requeue };
     let pause = memory.requeue.next(requeue, has_changed);
-    let pause = history.start.due_in.map_or(pause, |due_in| pause.min(due_in));
+    let pause = decided.answers.start.due_in.map_or(pause, |due_in| pause.min(due_in));
     let is_at_rest = requeue == Requeue::AtRest && !has_changed;
     memory.routine_at = is_at_rest.then(|| Instant::now() + pause);
     Ok(Action::requeue(if stay.is_empty() { pause } else { pause.min(pod_shutdown::AGAIN) }))

@@ -19,7 +19,7 @@ use crate::controllers::waiting_pods;
 use crate::k8s::events::EventRecorder;
 use crate::k8s::watches::Caches;
 use crate::metrics::Metrics;
-use crate::observe::move_turns::MoveTurns;
+use crate::observe::placement::move_turns::MoveTurns;
 use crate::pace::{self, Pace};
 use crate::sidecar::watch::SidecarWatches;
 

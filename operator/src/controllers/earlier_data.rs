@@ -8,8 +8,8 @@ use crate::apply::backup_objects::BackupObjects;
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::Decision;
+use crate::observe::backups::later_data::{self, LaterData};
 use crate::observe::history::History;
-use crate::observe::later_data::{self, LaterData};
 use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::spec::origin;
 

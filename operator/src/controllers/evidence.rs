@@ -1,5 +1,5 @@
 //! Collects the evidence that members are lost, also while etcd's answers are outstanding
-//! ([`crate::observe::short_reads`]).
+//! ([`crate::observe::members::short_reads`]).
 
 #[cfg(test)]
 mod tests;
@@ -13,12 +13,12 @@ use crate::error::Error;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::observe;
 use crate::observe::history::History;
-use crate::observe::missing_pods::MayRun;
-use crate::observe::node_probes;
-use crate::observe::short_reads::{ShortReads, misses_a_majority};
+use crate::observe::members::missing_pods::MayRun;
+use crate::observe::members::node_probes;
+use crate::observe::members::short_reads::{ShortReads, misses_a_majority};
 use crate::observe::state::ClusterState;
+use crate::spec::Spec;
 use crate::spec::pod_template::PodTemplate;
-use crate::spec::{ValidatedCluster, validate};
 
 /// Reads the cluster until a read of etcd is not cut short. None if the cluster is gone or being deleted.
 pub async fn read(
@@ -40,7 +40,8 @@ pub async fn read(
         history.short_reads.count();
         if from == ReadFrom::Fresh {
             let template = PodTemplate::read(&current.cluster);
-            let cluster = validate(&current.cluster).for_new_pods(&current.observed, template);
+            let cluster =
+                Spec::validate(&current.cluster).for_new_pods(&current.observed, template);
             Box::pin(collect(&current, &cluster, ctx, history)).await?;
             Box::pin(probe_nodes(&cluster, ctx, history)).await;
         }
@@ -51,7 +52,7 @@ pub async fn read(
 /// Which members without a pod may still run.
 pub async fn collect(
     current: &ClusterState,
-    cluster: &ValidatedCluster,
+    cluster: &Spec,
     ctx: &Context,
     history: &mut History,
 ) -> Result<MayRun, Error> {
@@ -61,7 +62,7 @@ pub async fn collect(
 }
 
 /// Makes the nodes of missed members report. Their pods must have been read from the API server before.
-pub async fn probe_nodes(cluster: &ValidatedCluster, ctx: &Context, history: &mut History) {
+pub async fn probe_nodes(cluster: &Spec, ctx: &Context, history: &mut History) {
     if !cluster.desired.paused {
         let there = node_probes::pods(&ctx.caches, cluster);
         follow(&ctx.client, cluster, &mut history.missing_pods.probes, &there, now()).await;

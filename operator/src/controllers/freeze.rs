@@ -2,7 +2,6 @@
 //!
 //! This is no step of a plan, since whatever keeps the copy from serving may also keep steps from being taken.
 
-use api::names::condition::{DEGRADED, reason};
 use api::names::finalizers::ADOPTION;
 use api::resources::{Cluster, status::FrozenSource};
 use jiff::{SignedDuration, Timestamp};
@@ -12,9 +11,8 @@ use crate::clock;
 use crate::controllers::context::Context;
 use crate::error::Error;
 use crate::k8s::{cluster_status, finalizer};
-use crate::observe::copy_source;
 use crate::observe::history::History;
-use crate::spec::SpecProblem;
+use crate::observe::old_cluster::copy_source;
 
 /// The default of `freezeTimeout`: enough for the largest database that etcd recommends, 8 GB, at 20 MB a second.
 const TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
@@ -71,27 +69,6 @@ pub async fn end(
     let kept = history.copy_access.as_ref();
     let source = copy_source::find_frozen(&ctx.client, namespace, frozen, kept).await?;
     source.client.unfreeze().await.map_err(|error| error.to_string())
-}
-
-/// Blocks a Cluster whose copy has failed. Another try would stop the writes of the running etcd again.
-pub fn problem(cluster: &Cluster) -> Option<SpecProblem> {
-    let adoption = cluster.status.as_ref()?.adoption.as_ref().filter(|it| it.timed_out)?;
-    let source = match adoption.frozen {
-        Some(_) => {
-            "the operator cannot end the freeze: run `etcdctl alarm disarm` against the running etcd, then"
-        }
-        None => "the running etcd accepts writes again:",
-    };
-    let message = format!(
-        "the copy was not serving within spec.adopt.freezeTimeout, and {source} delete this Cluster, and create it \
-         without freeze to see what it is waiting for"
-    );
-    Some(SpecProblem {
-        condition: DEGRADED,
-        reason: reason::FREEZE_TIMED_OUT,
-        message,
-        blocks: true,
-    })
 }
 
 #[cfg(test)]

@@ -42,19 +42,12 @@ pub fn of_planner(asked: planner::Question, phase: Phase, cluster: &Cluster) -> 
         Subject::Volume => (reason::MEMBER_KEPT, DELETE_VOLUME),
     };
     let value = if asked.subject == Subject::Volume {
-        volume_answer(cluster, &asked.approval)
+        question::volume_answer(cluster, &asked.approval)
     } else {
         asked.approval
     };
     let choice = question::choice(annotation, value, asked.effect, asked.gives_up);
     question::question(reason, asked.problem, vec![choice])
-}
-
-/// The answer that gives up this member's volume. It holds for one outage, so it may stay in Git.
-pub fn volume_answer(cluster: &Cluster, member: &str) -> String {
-    let mut rows = cluster.status.iter().flat_map(|status| &status.member_statuses);
-    let since = rows.find(|row| row.name == member).and_then(|row| row.since.as_ref());
-    format!("{member}/{}", since.map_or_default(|since| since.0))
 }
 
 /// For a reconcile that has made no plan. Only the questions of conditions that outlast it stay, because the operator no
@@ -97,7 +90,7 @@ mod tests {
             let row = json!({"name": "kv-0001", "role": "Follower", "health": "Unhealthy", "since": since});
             let cluster =
                 json!({"metadata": {}, "spec": {"size": 3}, "status": {"memberStatuses": [row]}});
-            volume_answer(&from_value(cluster).unwrap(), "kv-0001")
+            question::volume_answer(&from_value(cluster).unwrap(), "kv-0001")
         };
         assert_eq!(answer("2026-11-24T03:00:00Z"), "kv-0001/2026-11-24T03:00:00Z");
         assert_ne!(answer("2026-11-24T03:00:00Z"), answer("2026-12-24T03:00:00Z"));

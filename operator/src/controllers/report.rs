@@ -9,9 +9,9 @@ use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::watches::GuardedCluster;
 use crate::k8s::{cluster_status, is_ruled_out, is_unacceptable};
-use crate::observe::client_service;
+use crate::observe::backups::later_data::LaterData;
+use crate::observe::clients::client_service;
 use crate::observe::history::History;
-use crate::observe::later_data::LaterData;
 use crate::observe::state::ClusterState;
 use crate::sidecar::state::BackupState;
 use crate::spec::rebuild;
@@ -62,7 +62,7 @@ pub async fn report(
     let is_refused = creates && attempt.as_ref().is_err_and(is_unacceptable);
     count(current, ctx);
     let before = current.cluster.status.clone().unwrap_or_default();
-    let mut after = status::status(cluster, current, plan, is_refused, now());
+    let mut after = status::status(cluster, current, &decided.answers, plan, is_refused, now());
     after.records_mut().questions = asked;
     after.records_mut().release = Some(api::names::release::CURRENT.to_owned());
     let answers = current.etcd.statuses().map(|member| (member.cluster_id, member.revision));
@@ -73,9 +73,8 @@ pub async fn report(
         current,
         plan,
         must_choose_history: decided.must_choose_history,
-        adoption_obstacle: decided.adoption_obstacle.as_ref(),
+        answers: &decided.answers,
         is_ruled_out: attempt.as_ref().is_err_and(is_ruled_out),
-        prospects: &decided.prospects,
         missing_service: missing_service.as_deref(),
         sidecar: backups.seen.status.as_deref(),
         copying_pods: &copying_pods(decided, ctx),

@@ -12,8 +12,9 @@ use planner::PodState;
 use planner::names::ClusterName;
 
 use crate::controllers::context::Context;
+use crate::observe::backups::in_place;
+use crate::observe::nodes;
 use crate::observe::pods::state::pod_state;
-use crate::observe::{in_place, nodes};
 use crate::pace::Pace;
 use crate::spec::rebuild;
 

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
-use crate::observe::pod_shutdown::waits;
+use crate::observe::members::pod_shutdown::waits;
 use crate::observe::state::ClusterState;
 use crate::resources::pre_stop::has_hook;
 

@@ -16,7 +16,7 @@ use planner::{PodState, TlsMode};
 use crate::k8s::cache::Head;
 use crate::k8s::owner::is_orphan;
 use crate::k8s::watches::Caches;
-use crate::observe::modes::{annotated_tls, tls_of_pod};
+use crate::observe::members::modes::{annotated_tls, tls_of_pod};
 use crate::observe::pods::state::pod_state;
 use crate::spec::confirmation::is_confirmed;
 use crate::spec::modes::TlsProgress;

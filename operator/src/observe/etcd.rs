@@ -3,6 +3,12 @@
 //! The operator connects to pod IPs. DNS remembers for a while that a name does not exist, so no
 //! name may be looked up before it is published.
 
+pub mod corruption;
+pub mod learner_limit;
+pub mod member_answer;
+pub mod member_timeout;
+pub mod short_names;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +23,9 @@ use tokio::sync::SetOnce;
 use crate::certificates::connections::{Answer, EtcdConnections};
 use crate::clock;
 use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER};
-use crate::observe::corruption::Corruption;
-use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer};
+use crate::observe::etcd::corruption::Corruption;
+use crate::observe::etcd::member_answer::{MemberAnswer, OldMemberAnswer};
 use crate::observe::pods::is_marked;
-use crate::observe::{corruption, learner_limit, member_timeout};
 
 /// The membership counts as unknown if none of this many members gives the list.
 const READERS: usize = 3;
@@ -40,7 +45,7 @@ pub struct EtcdState {
     pub wrong: Corruption,
     /// The member IDs in the status, with their numbers.
     pub recorded: BTreeMap<MemberId, u32>,
-    /// The answers were [not awaited](crate::observe::short_reads), so their absence means nothing.
+    /// The answers were [not awaited](crate::observe::members::short_reads), so their absence means nothing.
     pub is_cut_short: bool,
 }
 
@@ -326,7 +331,7 @@ fn address(pod: &Pod) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::member_answer::leader_status as status;
+    use crate::observe::etcd::member_answer::leader_status as status;
     use planner::names::UrlScheme;
 
     const CLUSTER: ClusterId = ClusterId(0xC);
@@ -351,7 +356,7 @@ mod tests {
     #[ignore = "needs etcd"]
     async fn a_member_on_an_unreachable_node_is_given_up_early_only_with_a_quorum_on_real_etcd() {
         let folder = tempfile::tempdir().unwrap();
-        let (etcd, ip) = crate::observe::missing_pods::tests::member(folder.path());
+        let (etcd, ip) = crate::observe::members::missing_pods::tests::member(folder.path());
         let client =
             testbed::cluster::connect(&etcd.place.client_url, testbed::cluster::TIMEOUTS).await;
         testbed::until("it serves", async || client.member_list().await.ok()).await;

@@ -8,16 +8,16 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use planner::{PodState, Record, RestoreCause};
 
+use crate::observe::pods::volumes::asks_for_another_size;
 use crate::observe::pods::{self, restore::failure_reason, state::pod_state};
-use crate::observe::volumes::asks_for_another_size;
 use crate::resources::restore_container::spec_version;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// Whether this is such a member, and a new pod would be made from another spec.
 pub fn is_outdated(
     pod: &Pod,
     claim: Option<&PersistentVolumeClaim>,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     record: &Record,
 ) -> bool {
     let Some(restore) = &record.restore else { return false };
@@ -75,8 +75,8 @@ mod tests {
     }
 
     fn is_recreated(current: &ClusterState, held: HeldEncryption) -> bool {
-        let cluster = ValidatedCluster { held_encryption: held, ..validate(&current.cluster) };
-        current.with_outdated_pods(&cluster, "guard:1")[&3].state == PodState::Outdated
+        let cluster = Effective { held_encryption: held, ..validate(&current.cluster) };
+        current.marked_pods(&cluster, "guard:1")[&3].state == PodState::Outdated
     }
 
     #[test]

@@ -5,29 +5,28 @@
 
 use jiff::Timestamp;
 
-use crate::observe::bucket_sites::BucketSites;
-use crate::observe::client_access::ClientAccess;
-use crate::observe::copy_source::CopyAccess;
-use crate::observe::foreign_services::ForeignServices;
-use crate::observe::in_the_way::FirstNeeded;
-use crate::observe::known_user::KnownUser;
-use crate::observe::last_authentication::LastAuthentication;
-use crate::observe::maintenance_tasks::MaintenanceTasks;
-use crate::observe::missing_pods::MissingPods;
-use crate::observe::no_room::NoRoom;
-use crate::observe::old_etcd::OldEtcd;
-use crate::observe::outages::Outages;
+use crate::observe::adoption::old_etcd::OldEtcd;
+use crate::observe::backups::bucket_sites::BucketSites;
+use crate::observe::backups::read_back::StoreReader;
+use crate::observe::clients::client_access::ClientAccess;
+use crate::observe::clients::foreign_services::ForeignServices;
+use crate::observe::clients::known_user::KnownUser;
+use crate::observe::clients::last_authentication::LastAuthentication;
+use crate::observe::members::in_the_way::FirstNeeded;
+use crate::observe::members::maintenance_tasks::MaintenanceTasks;
+use crate::observe::members::missing_pods::MissingPods;
+use crate::observe::members::no_room::NoRoom;
+use crate::observe::members::outages::Outages;
+use crate::observe::members::raft_snapshots::RaftSnapshots;
+use crate::observe::members::refused_pods::RefusedPods;
+use crate::observe::members::refused_sizes::RefusedSizes;
+use crate::observe::members::replication::Replication;
+use crate::observe::members::seen_revision::HighestSeen;
+use crate::observe::members::short_reads::ShortReads;
+use crate::observe::old_cluster::copy_source::CopyAccess;
+use crate::observe::placement::volume_nodes::VolumeNodes;
 use crate::observe::progress_clock::ProgressClock;
-use crate::observe::raft_snapshots::RaftSnapshots;
-use crate::observe::read_back::StoreReader;
-use crate::observe::refused_pods::RefusedPods;
-use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::refused_writes::RefusedWrites;
-use crate::observe::replication::Replication;
-use crate::observe::seen_revision::HighestSeen;
-use crate::observe::short_reads::ShortReads;
-use crate::observe::start::StartCheck;
-use crate::observe::volume_nodes::VolumeNodes;
 use crate::sidecar::comparison::Comparisons;
 use crate::sidecar::pins::BackupPin;
 
@@ -58,8 +57,6 @@ pub struct History {
     pub needed_backup: BackupPin,
     /// What is read back in place of a survivor's backup.
     pub store_reader: StoreReader,
-    /// What the last check for `spec.restore.ifNoBackup` has left to do.
-    pub start: StartCheck,
     /// What the sidecar has said about later data.
     pub comparisons: Comparisons,
     /// Before this time, the backups of the cluster whose volumes were taken over are not listed again.

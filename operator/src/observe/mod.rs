@@ -5,76 +5,26 @@
 //! ([`ReadFrom`]). It always asks etcd.
 
 pub mod adoption;
-pub mod adoption_obstacle;
+pub mod answers;
 pub mod backups;
-pub mod bucket_sites;
-pub mod client_access;
-pub mod client_service;
-pub mod containers;
-pub mod copy_source;
-pub mod corruption;
-pub mod crowds;
-pub mod databases;
-pub mod divergence;
-pub mod drill;
+pub mod clients;
 pub mod earlier_cluster;
 pub mod etcd;
-pub mod etcd_container;
-pub mod etcd_log;
-pub mod exposure;
 pub mod failed_restore;
-pub mod foreign_services;
 pub mod history;
-pub mod in_place;
-pub mod in_the_way;
-pub mod known_user;
-pub mod kubelet_message;
-pub mod last_address;
-pub mod last_authentication;
-pub mod later_data;
-pub mod learner_limit;
 pub mod lost_status;
-pub mod maintenance_tasks;
-pub mod member_answer;
-pub mod member_timeout;
-pub mod migration;
-pub mod missing_pods;
-pub mod modes;
-pub mod move_turns;
+pub mod members;
 pub mod name_clash;
-pub mod no_room;
-pub mod node_probes;
 pub mod nodes;
-pub mod old_etcd;
-pub mod old_members;
-pub mod outages;
-pub mod pod_image;
-pub mod pod_shutdown;
+pub mod old_cluster;
+pub mod placement;
 pub mod pods;
 pub mod progress_clock;
-pub mod raft_snapshots;
-pub mod read_back;
 pub mod record;
-pub mod refused_pods;
-pub mod refused_sizes;
 pub mod refused_writes;
-pub mod replaced_stateful_set;
-pub mod replication;
-pub mod restore_kind;
-pub mod revisions;
 pub mod scheduler_message;
 pub mod scheduling;
-pub mod seen_revision;
-pub mod shared_nodes;
-pub mod short_names;
-pub mod short_reads;
-pub mod start;
 pub mod state;
-pub mod suspects;
-pub mod unlabelled_pods;
-pub mod volume_nodes;
-pub mod volumes;
-pub mod votes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,7 +38,6 @@ use kube::{Api, Client, ResourceExt};
 use planner::names::ClusterName;
 use planner::{
     Archive, DatabaseState, MemberPod, Membership, NodeState, Observed, PodState, Record,
-    RestoreSource, Sharing,
 };
 
 use crate::certificates::cache;
@@ -97,15 +46,20 @@ use crate::error::Error;
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::{Caches, GuardedCluster, ReadFrom};
 use crate::k8s::{is_not_found, with_timeout};
-use crate::observe::corruption::Corruption;
+use crate::observe::backups::{in_place, start};
 use crate::observe::etcd::EtcdState;
+use crate::observe::etcd::corruption::Corruption;
 use crate::observe::history::History;
-use crate::observe::maintenance_tasks::without_defragmented;
+use crate::observe::members::maintenance_tasks::without_defragmented;
+use crate::observe::members::refused_pods::member_key;
+use crate::observe::members::short_reads::ShortReads;
+use crate::observe::members::{databases, pod_shutdown, revisions, unlabelled_pods, votes};
 use crate::observe::nodes::Nodes;
+use crate::observe::old_cluster::{copy_source, old_members};
 use crate::observe::pods::dns;
-use crate::observe::short_reads::ShortReads;
+use crate::observe::pods::volumes;
+use crate::observe::pods::volumes::MemberVolumes;
 use crate::observe::state::ClusterState;
-use crate::observe::volumes::MemberVolumes;
 use crate::{clock, spec};
 
 /// Reads one cluster; `None` if it is gone or being deleted.
@@ -160,6 +114,9 @@ pub async fn read(
     let revisions = revisions::rollout(&pods, &claims, &image_pulls, &nodes, &etcd, outdated);
     // A lost status is replaced by what the running pods show.
     let lowest = || revisions.values().map(|revision| revision.image.version.clone()).min();
+    let template = spec::Spec::validate(&cluster).desired.template;
+    let next_member = member_key(&template, cluster.metadata.generation);
+    let pull_refusal = history.refused_pods.pull(&record);
     let observed = Observed {
         record: Record {
             version: record.version.clone().or_else(lowest),
@@ -180,16 +137,10 @@ pub async fn read(
         has_traces: lost_status::has_traces(caches, &cluster, &name),
         revisions,
         space: DatabaseState { auth_revision, approved, ..databases },
-        // The caller adds what depends on the spec.
         archive: Archive::Unknown("it has not been contacted".into()),
-        source: RestoreSource::None,
-        running: None,
         still_running: BTreeSet::new(),
-        read_back: None,
-        pod_refusal: None,
-        pull_refusal: None,
-        kept_out_since: None,
-        sharing: Sharing::default(),
+        pod_refusal: history.refused_pods.recent(&next_member, now).cloned(),
+        pull_refusal,
     };
     let copied = Box::pin(copy_source::find(client, &cluster, &mut history.copy_access)).await;
     Ok(Some(ClusterState {
@@ -201,14 +152,7 @@ pub async fn read(
         etcd,
         copied,
         observed,
-        chosen: None,
         restore_request,
-        preflight: planner::Preflight::default(),
-        healing: planner::Healing::default(),
-        replication: BTreeMap::new(),
-        downtimes: Vec::new(),
-        drained: [].into(),
-        move_limits: crate::resources::placement::NodeLimits::default(),
         certificates,
     }))
 }

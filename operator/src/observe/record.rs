@@ -130,7 +130,7 @@ mod tests {
             let path = file.unwrap().path();
             let text = std::fs::read_to_string(&path).unwrap();
             let cluster: Cluster = serde_json::from_str(&text).unwrap();
-            let name = crate::spec::validate(&cluster).name;
+            let name = crate::spec::validate(&cluster).followed.name;
             let status = cluster.status.clone().unwrap();
 
             let record = read(&cluster, &name, &nodes);

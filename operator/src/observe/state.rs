@@ -3,28 +3,29 @@
 #[cfg(test)]
 pub(crate) mod fixture;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::names::annotations::{INSTEAD_OF, TEMPLATE};
 use api::names::labels::{self, COMPONENT_MEMBER as MEMBER};
-use api::resources::{Cluster, EtcdRestore, status::Downtime};
+use api::resources::{Cluster, EtcdRestore};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::names::ClusterName;
-use planner::{Healing, MemberPod, Members, NodeState, Observed, PodState, TlsMode};
+use planner::{MemberPod, Members, NodeState, Observed, PodState, TlsMode};
 
 use crate::certificates::cache::Certificates;
-use crate::observe::copy_source::CopySource;
 use crate::observe::etcd::{EtcdState, host_port};
-use crate::observe::volumes::{
+use crate::observe::failed_restore;
+use crate::observe::old_cluster::copy_source::CopySource;
+use crate::observe::pods;
+use crate::observe::pods::containers;
+use crate::observe::pods::volumes::{
     MemberVolumes, asks_for_another_size, is_unscheduled, needs_remount,
 };
-use crate::observe::{containers, failed_restore, pods};
 use crate::resources::no_proxy;
-use crate::resources::placement::NodeLimits;
 use crate::resources::pod::template;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::pod_template::template_hash;
 
 /// The state of one cluster, as one reconcile has read it.
@@ -45,22 +46,8 @@ pub struct ClusterState {
     pub copied: Option<Result<Box<CopySource>, String>>,
     /// The same in the form that the planner reads.
     pub observed: Observed,
-    /// The backup that was selected for `spec.restore`.
-    pub chosen: Option<SelectedBackup>,
     /// The `EtcdRestore` that concerns the cluster now.
     pub restore_request: Option<Arc<EtcdRestore>>,
-    /// Whether members that stop could be created again.
-    pub preflight: planner::Preflight,
-    /// How long members have been down.
-    pub healing: Healing,
-    /// The same for the status.
-    pub downtimes: Vec<Downtime>,
-    /// The members that are down or stopping because of a drain.
-    pub drained: BTreeSet<u32>,
-    /// How many bytes the leader has sent to members that catch up, by member number.
-    pub replication: BTreeMap<u32, u64>,
-    /// Where the successor of a member that moves must not run.
-    pub move_limits: NodeLimits,
     /// How members are reached, and what is wrong with the certificates.
     pub certificates: Arc<Certificates>,
 }
@@ -115,10 +102,16 @@ impl ClusterState {
         all.any(|number| !self.pods.contains_key(number))
     }
 
-    /// The pods as observed. Pods that do not run and were created from an old template are marked.
-    pub fn with_outdated_pods(
+    /// This state, in which pods are marked that do not run and were created from an old template.
+    #[must_use]
+    pub fn with_outdated_pods(self, cluster: &Effective, init_image: &str) -> Self {
+        let pods = self.marked_pods(cluster, init_image);
+        Self { observed: Observed { pods, ..self.observed }, ..self }
+    }
+
+    pub(crate) fn marked_pods(
         &self,
-        cluster: &ValidatedCluster,
+        cluster: &Effective,
         init_image: &str,
     ) -> BTreeMap<u32, MemberPod> {
         let mut observed = self.observed.pods.clone();
@@ -176,18 +169,6 @@ impl ClusterState {
                 || containers::is_long_unready(pod)
                     && self.observed.record.members.keys().all(can_return))
     }
-}
-
-/// The backup that was selected for `spec.restore`, without what the planner reads.
-pub struct SelectedBackup {
-    /// Names the selected backup, and says how it differs from what the user asked for.
-    pub message: String,
-    /// The highest revision of all backups of all clusters of that name.
-    pub highest: i64,
-    /// A hash of what the user has asked for.
-    pub asked: Option<String>,
-    /// The last revision that is restored, if that is not as far as the backup and its change log reach.
-    pub revision: Option<i64>,
 }
 
 /// Members that no Service selects, although the status says that the restore is finished, or they have a node now.
@@ -248,7 +229,7 @@ mod tests {
             current.pods.insert(3, Arc::new(pod));
             current.claims.extend(has_volume.then(|| (3, Arc::default())));
             let cluster = validate(&current.cluster);
-            current.with_outdated_pods(&cluster, "guard:1")[&3].state == PodState::Outdated
+            current.marked_pods(&cluster, "guard:1")[&3].state == PodState::Outdated
         };
         let crashing = waiting("CrashLoopBackOff");
         let unmarked = |pod: &mut Pod| drop(pod.annotations_mut().remove("etcd.coreos.com/served"));

@@ -140,7 +140,7 @@ async fn lead(
         restores_with_etcdutl: config.restores_with_etcdutl,
         certificates: cache::CertificateCache::new(config.cluster_domain.clone(), config.lives),
         backup: memory::BackupMemory::new(config.backup.clone(), links),
-        moves: crate::observe::move_turns::MoveTurns::default(),
+        moves: crate::observe::placement::move_turns::MoveTurns::default(),
         drills: crate::apply::drill::turns::Turns::new(config.concurrent_drills),
         started: clock::now(),
         metrics,

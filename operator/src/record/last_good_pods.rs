@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn what_all_members_are_well_in_is_remembered_and_pods_can_be_made_from_it() {
         let before = cluster("1Gi", None);
-        let policy = validate(&before).desired.template;
+        let policy = validate(&before).followed.desired.template;
         let remember = |policy: &str, phase| {
             remembered(&before, &running(policy), &validate(&before).desired.template, phase)
         };
@@ -88,7 +88,7 @@ mod tests {
         let after = cluster("9Ti", last_good.as_ref());
         let read = || PodTemplate::read(&after);
         assert_eq!(read().unwrap().policy(), policy);
-        let mut wanted = validate(&after);
+        let mut wanted = validate(&after).followed;
         let failed =
             FailedTemplate { template: wanted.desired.template.clone(), why: "no room".into() };
         let mut observed = running(&policy);

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume, VolumeMo
 use planner::version::Version;
 
 use crate::resources::mounts::mount;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::tls::{CLIENT_PAIR, STANDARD_KEYS, TlsSecret};
 
 const PEER_VOLUME: &str = "member-peer-tls";
@@ -21,7 +21,7 @@ pub const ANY_PEER_BEFORE_3_7: &str = "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VE
 const ANY_PEER: &str = "ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION";
 
 /// etcd's flags.
-pub fn etcd_args(cluster: &ValidatedCluster) -> Vec<String> {
+pub fn etcd_args(cluster: &Effective) -> Vec<String> {
     let mut args = Vec::new();
     if let Some(server) = &cluster.tls.server {
         args.extend(flags("", SERVER_MOUNT, server));
@@ -39,7 +39,7 @@ pub fn etcd_args(cluster: &ValidatedCluster) -> Vec<String> {
 /// Kubernetes (`checkSAN` in `client/pkg/transport`). With the variable, etcd still checks who signed the
 /// certificate. 3.5 and 3.6 know the first name, 3.6 and 3.7 the second, and 3.6 does not start with both. So pods
 /// of 3.5 are recreated before an upgrade to 3.7 (`observe/revisions.rs`).
-pub fn etcd_env(cluster: &ValidatedCluster) -> Option<(&'static str, &'static str)> {
+pub fn etcd_env(cluster: &Effective) -> Option<(&'static str, &'static str)> {
     let is_old = cluster.version.parse().is_ok_and(|it: Version| (it.major, it.minor) < (3, 6));
     let name = if is_old { ANY_PEER_BEFORE_3_7 } else { ANY_PEER };
     let is_shared = cluster.tls.peer.as_ref().is_some_and(|peer| !peer.has_client_pair);
@@ -61,7 +61,7 @@ fn flags(prefix: &str, folder: &str, secret: &TlsSecret) -> Vec<String> {
 }
 
 /// Arguments of the init container `guard` for its requests to other members.
-pub fn guard_args(cluster: &ValidatedCluster) -> Vec<String> {
+pub fn guard_args(cluster: &Effective) -> Vec<String> {
     let Some(peer) = &cluster.tls.peer else { return Vec::new() };
     let [certificate, key] = if peer.has_client_pair {
         CLIENT_PAIR
@@ -73,18 +73,18 @@ pub fn guard_args(cluster: &ValidatedCluster) -> Vec<String> {
 }
 
 /// etcd's volume mounts for certificates.
-pub fn etcd_mounts(cluster: &ValidatedCluster) -> Vec<VolumeMount> {
+pub fn etcd_mounts(cluster: &Effective) -> Vec<VolumeMount> {
     let server = cluster.tls.server.iter().map(|_| mount(SERVER_VOLUME, SERVER_MOUNT, true));
     server.chain(guard_mounts(cluster)).collect()
 }
 
 /// Volume mounts of the init container `guard` for certificates.
-pub fn guard_mounts(cluster: &ValidatedCluster) -> Vec<VolumeMount> {
+pub fn guard_mounts(cluster: &Effective) -> Vec<VolumeMount> {
     cluster.tls.peer.iter().map(|_| mount(PEER_VOLUME, PEER_MOUNT, true)).collect()
 }
 
 /// The volumes with certificates.
-pub fn volumes(cluster: &ValidatedCluster) -> Vec<Volume> {
+pub fn volumes(cluster: &Effective) -> Vec<Volume> {
     let of = |name: &str, secret: &Option<TlsSecret>| {
         secret.as_ref().map(|secret| Volume {
             name: name.to_owned(),

@@ -16,7 +16,7 @@ use crate::resources::pod_settings::common_spec;
 use crate::resources::{
     RESTORE_INIT, label_selector, merged, metadata, pre_stop, program, restore_container,
 };
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::backup::ValidatedBackup;
 
 /// Ends a drill that hangs although each of its steps has a timeout.
@@ -41,7 +41,7 @@ pub struct DrillRun<'a> {
 }
 
 /// Builds the pod.
-pub fn pod(cluster: &ValidatedCluster, backup: &ValidatedBackup, run: &DrillRun<'_>) -> Pod {
+pub fn pod(cluster: &Effective, backup: &ValidatedBackup, run: &DrillRun<'_>) -> Pod {
     let (name, policy) = (&cluster.name.name, &cluster.pod);
     let mut meta = metadata(cluster, objects::drill(name));
     let own = [(annotations::DRILL_STORE, Some(run.store)), (annotations::DRILL, run.request)];
@@ -124,7 +124,7 @@ fn mebibytes(bytes: u64) -> Quantity {
     Quantity(format!("{}Mi", bytes.div_ceil(1 << 20)))
 }
 
-fn install(cluster: &ValidatedCluster, image: &str) -> Container {
+fn install(cluster: &Effective, image: &str) -> Container {
     Container {
         name: "install".into(),
         image: Some(image.to_owned()),
@@ -137,7 +137,7 @@ fn install(cluster: &ValidatedCluster, image: &str) -> Container {
     }
 }
 
-fn drill(cluster: &ValidatedCluster, backup: &ValidatedBackup, store: &str) -> Container {
+fn drill(cluster: &Effective, backup: &ValidatedBackup, store: &str) -> Container {
     let host = objects::backup_sidecar_host(&cluster.name.name, &cluster.name.namespace);
     let mut args = vec![
         "drill".to_owned(),
@@ -164,7 +164,7 @@ fn drill(cluster: &ValidatedCluster, backup: &ValidatedBackup, store: &str) -> C
 }
 
 /// The members' nodes, preferably one without a member: a restore writes to the disk as fast as it can.
-fn affinity(cluster: &ValidatedCluster) -> Affinity {
+fn affinity(cluster: &Effective) -> Affinity {
     let nodes = cluster.pod.affinity.as_ref().and_then(|affinity| affinity.node_affinity.clone());
     let members = PodAffinityTerm {
         label_selector: Some(label_selector(cluster)),

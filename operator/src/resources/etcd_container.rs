@@ -14,7 +14,7 @@ use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER};
 use crate::resources::member_start::MemberStart;
 use crate::resources::mounts::{DATA_DIR, DATA_MOUNT, DATA_VOLUME, container_security, mount};
 use crate::resources::{RESTORE_INIT, certificates, pod_settings, pre_stop, program, token_key};
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// etcd's variable for the number of learners. All members that apply a change must have the same value, so the
 /// operator reads the value from the pods (`observe/learner_limit.rs`).
@@ -28,7 +28,7 @@ pub(crate) const PODINFO_MOUNT: &str = "/etc/podinfo";
 pub(crate) const ANNOTATIONS_FILE: &str = "annotations";
 
 /// The value of `--initial-cluster`: all members as `name=peer URL`.
-pub fn initial_cluster(cluster: &ValidatedCluster, number: u32, start: &MemberStart) -> String {
+pub fn initial_cluster(cluster: &Effective, number: u32, start: &MemberStart) -> String {
     let (numbers, old) = match start {
         MemberStart::Seed | MemberStart::Restored(_) => (vec![number], &[][..]),
         MemberStart::Joiner { initial, old, .. } => (initial.clone(), old.as_slice()),
@@ -41,14 +41,14 @@ pub fn initial_cluster(cluster: &ValidatedCluster, number: u32, start: &MemberSt
 }
 
 /// The value of [`annotations::DATA_OWNER`] for a new member.
-pub fn data_owner(cluster: &ValidatedCluster, number: u32) -> String {
+pub fn data_owner(cluster: &Effective, number: u32) -> String {
     let member = cluster.name.member(number);
     DataOwner { namespace: &cluster.name.namespace, member: &member, cluster_uid: &cluster.uid }
         .to_string()
 }
 
 /// etcd itself.
-pub fn etcd(cluster: &ValidatedCluster, number: u32, start: &MemberStart) -> Container {
+pub fn etcd(cluster: &Effective, number: u32, start: &MemberStart) -> Container {
     Container {
         name: ETCD_CONTAINER.into(),
         image: Some(cluster.image.clone()),
@@ -86,7 +86,7 @@ pub fn etcd(cluster: &ValidatedCluster, number: u32, start: &MemberStart) -> Con
 
 /// The user's variables, and settings that not every version of etcd has as a flag. etcd only warns about an unknown
 /// variable, but does not start with an unknown flag.
-fn etcd_env(cluster: &ValidatedCluster) -> Vec<EnvVar> {
+fn etcd_env(cluster: &Effective) -> Vec<EnvVar> {
     let learners = std::iter::once((MAX_LEARNERS, LEARNERS));
     let variable = |(name, value): (&str, &str)| EnvVar {
         name: name.to_owned(),
@@ -97,7 +97,7 @@ fn etcd_env(cluster: &ValidatedCluster) -> Vec<EnvVar> {
     pod_settings::etcd_env(&cluster.pod).chain(ours).collect()
 }
 
-fn etcd_mounts(cluster: &ValidatedCluster) -> Vec<VolumeMount> {
+fn etcd_mounts(cluster: &Effective) -> Vec<VolumeMount> {
     let data = std::iter::once(mount(DATA_VOLUME, DATA_MOUNT, false));
     data.chain(certificates::etcd_mounts(cluster)).chain(token_key::etcd_mount(cluster)).collect()
 }
@@ -105,7 +105,7 @@ fn etcd_mounts(cluster: &ValidatedCluster) -> Vec<VolumeMount> {
 /// etcd replays its log at the start, which can take minutes with a large database. In some versions a learner
 /// passes the readiness probe although it serves no client. In those versions, the startup probe waits until the
 /// member votes.
-fn startup_probe(cluster: &ValidatedCluster, number: u32) -> Probe {
+fn startup_probe(cluster: &Effective, number: u32) -> Probe {
     let has_ready_learners = cluster
         .version
         .parse()
@@ -124,7 +124,7 @@ fn startup_probe(cluster: &ValidatedCluster, number: u32) -> Probe {
 
 /// With 0.0.0.0 etcd also listens on IPv6, or on IPv4 alone if the kernel has no IPv6 (`favoriteAddrFamily` in Go's
 /// package `net`). So the flags do not depend on the pod's addresses.
-fn etcd_args(cluster: &ValidatedCluster, number: u32, start: &MemberStart) -> Vec<String> {
+fn etcd_args(cluster: &Effective, number: u32, start: &MemberStart) -> Vec<String> {
     let state = match start {
         MemberStart::Seed | MemberStart::Restored(_) => "new",
         MemberStart::Joiner { .. } => "existing",
@@ -152,7 +152,7 @@ fn etcd_args(cluster: &ValidatedCluster, number: u32, start: &MemberStart) -> Ve
 }
 
 /// One URL for each scheme that the member serves. etcd tells them apart on one port by the first bytes.
-fn client_urls(cluster: &ValidatedCluster, url: impl Fn(&UrlScheme) -> String) -> String {
+fn client_urls(cluster: &Effective, url: impl Fn(&UrlScheme) -> String) -> String {
     let own = url(&cluster.tls.clients);
     if cluster.tls_mode() == TlsMode::Both {
         format!("{},{own}", url(&UrlScheme::default()))
@@ -162,12 +162,7 @@ fn client_urls(cluster: &ValidatedCluster, url: impl Fn(&UrlScheme) -> String) -
 }
 
 /// Decides whether etcd may start; see `etcd-restore-init guard --help`.
-pub fn guard(
-    cluster: &ValidatedCluster,
-    number: u32,
-    start: &MemberStart,
-    image: &str,
-) -> Container {
+pub fn guard(cluster: &Effective, number: u32, start: &MemberStart, image: &str) -> Container {
     let mut args = vec![
         "guard".into(),
         format!("--data-dir={DATA_DIR}"),

@@ -8,11 +8,11 @@ use planner::Image;
 use crate::k8s::containers::PULL_CONTAINER;
 use crate::resources::mounts::container_security;
 use crate::resources::{merged, metadata, pod_settings};
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// Builds it for the node of this member's pod. It has the tolerations and the priority of that pod, since the node's
 /// kubelet would refuse it otherwise.
-pub fn pull_pod(cluster: &ValidatedCluster, number: u32, beside: &Pod, image: &Image) -> Pod {
+pub fn pull_pod(cluster: &Effective, number: u32, beside: &Pod, image: &Image) -> Pod {
     let member = cluster.name.member(number);
     let mut meta = metadata(cluster, objects::image_trial(&member));
     let labels = labels::of_trial(&cluster.name.name, &cluster.uid, &member);

@@ -29,7 +29,7 @@ use api::names::labels;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use kube::Resource;
 
-use crate::spec::ValidatedCluster;
+use crate::spec::Spec;
 
 /// The program that checks the data before a member starts, and restores backups.
 const RESTORE_INIT: &str = "etcd-restore-init";
@@ -41,7 +41,7 @@ pub fn program(name: &str) -> Vec<String> {
 }
 
 /// Metadata of an object that the cluster owns.
-pub fn metadata(cluster: &ValidatedCluster, name: String) -> ObjectMeta {
+pub fn metadata(cluster: &Spec, name: String) -> ObjectMeta {
     ObjectMeta {
         name: Some(name),
         namespace: Some(cluster.name.namespace.clone()),
@@ -63,7 +63,7 @@ pub fn merged(
 
 /// The owner reference, with which Kubernetes deletes the object together with its cluster. It does not block the
 /// deletion of the `Cluster`, since that needs rights on finalizers.
-fn owner(cluster: &ValidatedCluster) -> OwnerReference {
+fn owner(cluster: &Spec) -> OwnerReference {
     OwnerReference {
         api_version: api::resources::Cluster::api_version(&()).into_owned(),
         kind: api::resources::Cluster::kind(&()).into_owned(),
@@ -75,10 +75,10 @@ fn owner(cluster: &ValidatedCluster) -> OwnerReference {
 }
 
 /// Selects the members of this cluster, but not those of an earlier cluster with the same name.
-fn selector(cluster: &ValidatedCluster) -> BTreeMap<String, String> {
+fn selector(cluster: &Spec) -> BTreeMap<String, String> {
     labels::member_selector(&cluster.name.name, &cluster.uid)
 }
 
-fn label_selector(cluster: &ValidatedCluster) -> LabelSelector {
+fn label_selector(cluster: &Spec) -> LabelSelector {
     LabelSelector { match_labels: Some(selector(cluster)), match_expressions: None }
 }

@@ -1,4 +1,4 @@
-//! The pod that makes a kubelet report at once ([`crate::observe::missing_pods`]). It never runs: it is bound to the
+//! The pod that makes a kubelet report at once ([`crate::observe::members::missing_pods`]). It never runs: it is bound to the
 //! node, but asks for a label that the node does not have. The kubelet refuses it and writes that to its status.
 
 use api::names::{labels, objects};
@@ -6,13 +6,13 @@ use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 
 use crate::resources::mounts::container_security;
 use crate::resources::{merged, metadata, pod_settings};
-use crate::spec::ValidatedCluster;
+use crate::spec::Spec;
 
 /// The label that no node has.
 const NO_NODE: (&str, &str) = ("etcd.coreos.com/node-probe", "never-runs");
 
 /// Builds it for the node on which this member ran.
-pub fn probe_pod(cluster: &ValidatedCluster, number: u32, node: &str) -> Pod {
+pub fn probe_pod(cluster: &Spec, number: u32, node: &str) -> Pod {
     let member = cluster.name.member(number);
     let mut meta = metadata(cluster, objects::node_probe_prefix(&member));
     // An earlier probe may still exist.

@@ -7,11 +7,11 @@ use kube::Resource;
 use serde_json::{Value, json};
 
 use crate::resources::metadata;
-use crate::spec::ValidatedCluster;
+use crate::spec::Spec;
 
 /// Whether Kubernetes deletes the object without the operator: it is being deleted already, or an earlier cluster
 /// with the same name owned it.
-pub fn is_garbage(meta: &ObjectMeta, cluster: &ValidatedCluster) -> bool {
+pub fn is_garbage(meta: &ObjectMeta, cluster: &Spec) -> bool {
     let is_earlier = |owner: &OwnerReference| {
         owner.kind == Cluster::kind(&()) && owner.name == cluster.name.name
     };
@@ -19,7 +19,7 @@ pub fn is_garbage(meta: &ObjectMeta, cluster: &ValidatedCluster) -> bool {
 }
 
 /// The metadata that makes this cluster the owner of an object.
-pub fn owned_by(cluster: &ValidatedCluster) -> Value {
+pub fn owned_by(cluster: &Spec) -> Value {
     let owners = metadata(cluster, String::new()).owner_references;
     json!({"labels": {labels::CLUSTER_UID: cluster.uid}, "ownerReferences": owners})
 }

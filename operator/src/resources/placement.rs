@@ -13,7 +13,7 @@ use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
 
 use crate::resources::label_selector;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// The node label that stands for one machine.
 pub const HOSTNAME_TOPOLOGY: &str = "kubernetes.io/hostname";
@@ -59,7 +59,7 @@ pub struct Placement {
 impl Placement {
     /// The user's affinity, and a rule for members on different nodes. With `antiAffinity` that rule is required,
     /// otherwise preferred. It counts only members, while the 2017 operator's rule also counted helper pods.
-    pub fn affinity(&self, cluster: &ValidatedCluster) -> Affinity {
+    pub fn affinity(&self, cluster: &Effective) -> Affinity {
         let mut affinity = cluster.pod.affinity.clone().unwrap_or_default();
         affinity.node_affinity = Some(on_supported_nodes(affinity.node_affinity));
         let anti = affinity.pod_anti_affinity.get_or_insert_default();
@@ -95,7 +95,7 @@ impl Placement {
 
     /// The user's spread constraints. One without a selector would count no pods, so it gets the selector of the
     /// members.
-    pub fn spread_constraints(&self, cluster: &ValidatedCluster) -> Vec<TopologySpreadConstraint> {
+    pub fn spread_constraints(&self, cluster: &Effective) -> Vec<TopologySpreadConstraint> {
         let mut constraints = cluster.pod.topology_spread_constraints.clone();
         for constraint in &mut constraints {
             let selector = constraint.label_selector.get_or_insert_with(|| label_selector(cluster));
@@ -105,7 +105,7 @@ impl Placement {
         constraints
     }
 
-    fn ignore_leaving(&self, cluster: &ValidatedCluster, selector: &mut LabelSelector) {
+    fn ignore_leaving(&self, cluster: &Effective, selector: &mut LabelSelector) {
         if let Some(leaving) = self.leaving {
             exclude(selector, labels::NODE, cluster.name.member(leaving));
         }
@@ -136,7 +136,7 @@ pub fn required_rules(pod: &Pod) -> Option<&[PodAffinityTerm]> {
 }
 
 /// Whether the user's rules keep the members in different zones, or prefer that.
-pub fn spreads_over_zones(cluster: &ValidatedCluster) -> bool {
+pub fn spreads_over_zones(cluster: &Effective) -> bool {
     let is_of_members = |selector: &LabelSelector| selects_members(cluster, selector);
     let by_constraint = cluster.pod.topology_spread_constraints.iter().any(|it| {
         it.topology_key == ZONE_TOPOLOGY && it.label_selector.as_ref().is_none_or(is_of_members)
@@ -154,7 +154,7 @@ pub fn spreads_over_zones(cluster: &ValidatedCluster) -> bool {
         })
 }
 
-fn selects_members(cluster: &ValidatedCluster, selector: &LabelSelector) -> bool {
+fn selects_members(cluster: &Effective, selector: &LabelSelector) -> bool {
     let mut of_member = cluster.pod.labels.clone();
     of_member.extend(labels::of_member(&cluster.name.name, &cluster.uid, &cluster.name.member(0)));
     Selector::try_from(selector.clone()).is_ok_and(|selector| selector.matches(&of_member))
@@ -162,7 +162,7 @@ fn selects_members(cluster: &ValidatedCluster, selector: &LabelSelector) -> bool
 
 /// Keeps a rule that is about the members from also counting the sidecar and other pods of the cluster, which would
 /// then need nodes of their own.
-fn count_only_members(cluster: &ValidatedCluster, selector: &mut LabelSelector) {
+fn count_only_members(cluster: &Effective, selector: &mut LabelSelector) {
     let names_component =
         selector.match_labels.as_ref().is_some_and(|it| it.contains_key(labels::COMPONENT));
     if selects_members(cluster, selector) && !names_component {
@@ -254,7 +254,7 @@ mod tests {
         Placement { number: 5, leaving: Some(3), limits: NodeLimits::default() }
     }
 
-    fn of(pod: &serde_json::Value) -> ValidatedCluster {
+    fn of(pod: &serde_json::Value) -> Effective {
         let cluster = json!({
             "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"},
             "spec": {"size": 3, "pod": pod},

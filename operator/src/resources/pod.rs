@@ -23,18 +23,13 @@ use crate::resources::{
     certificates, etcd_container, merged, metadata, pod_settings, pre_stop, restore_container,
     token_key,
 };
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::modes::tls_annotation;
 use crate::spec::pod_template::{hash, template_hash};
 use crate::spec::tls::TlsSettings;
 
 /// Builds the pod of one member.
-pub fn member_pod(
-    cluster: &ValidatedCluster,
-    number: u32,
-    start: &MemberStart,
-    init_image: &str,
-) -> Pod {
+pub fn member_pod(cluster: &Effective, number: u32, start: &MemberStart, init_image: &str) -> Pod {
     let member = cluster.name.member(number);
     // No Service leads to a restored first member before the restore is finished.
     let labels = match start {
@@ -108,7 +103,7 @@ fn off(start: &MemberStart) -> NodeLimits {
 
 /// A hash of all settings of a pod except its member's number. Only a pod whose etcd never ran is recreated when
 /// it changes, so it may differ between releases.
-pub fn template(cluster: &ValidatedCluster, init_image: &str) -> String {
+pub fn template(cluster: &Effective, init_image: &str) -> String {
     let meta = (&cluster.pod.labels, &cluster.pod.annotations);
     let policy = format!("{} {meta:?}", template_hash(&cluster.pod, &cluster.etcd));
     // The trusted CAs change without the user, and a waiting pod reads them when it starts. The client
@@ -124,7 +119,7 @@ pub fn template(cluster: &ValidatedCluster, init_image: &str) -> String {
 }
 
 fn annotations_of(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     number: u32,
     start: &MemberStart,
     init_image: &str,
@@ -163,7 +158,7 @@ fn annotations_of(
         .collect()
 }
 
-fn data_volume(cluster: &ValidatedCluster, member: &str) -> Volume {
+fn data_volume(cluster: &Effective, member: &str) -> Volume {
     let name = DATA_VOLUME.into();
     if cluster.storage.is_none() {
         let empty_dir = Some(EmptyDirVolumeSource::default());
@@ -191,7 +186,7 @@ fn podinfo_volume() -> Volume {
 }
 
 /// The value of [`annotations::GIVEN`] for a new pod. `None` if the spec has no labels and annotations.
-pub fn managed_keys(cluster: &ValidatedCluster) -> Option<String> {
+pub fn managed_keys(cluster: &Effective) -> Option<String> {
     let keys = |map: &BTreeMap<String, String>| map.keys().cloned().collect();
     let (labels, annotations) = (keys(&cluster.pod.labels), keys(&cluster.pod.annotations));
     let managed = ManagedKeys { labels, annotations };

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{
 };
 
 use crate::resources::placement::Placement;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// The user of distroless images. Any user except root works.
 const USER: i64 = 65532;
@@ -37,7 +37,7 @@ pub fn common_spec(policy: &PodPolicy) -> PodSpec {
 }
 
 /// The settings of a member's pod.
-pub fn pod_spec(cluster: &ValidatedCluster, placement: &Placement) -> PodSpec {
+pub fn pod_spec(cluster: &Effective, placement: &Placement) -> PodSpec {
     let policy = &cluster.pod;
     let selector = &policy.node_selector;
     PodSpec {
@@ -72,7 +72,7 @@ fn security(policy: &PodPolicy) -> PodSecurityContext {
 /// data, and two such nodes can be a majority. The operator decides when a member is replaced
 /// (`recovery.replaceAfter`). An operator that may not read nodes needs these deletions, since it does not learn of
 /// an unreachable node in any other way.
-fn tolerations(cluster: &ValidatedCluster) -> Vec<Toleration> {
+fn tolerations(cluster: &Effective) -> Vec<Toleration> {
     let away = AWAY.into_iter().filter(|_| cluster.sees_nodes).map(|key| toleration(key, None));
     cluster.pod.tolerations.iter().cloned().chain(away).collect()
 }
@@ -100,7 +100,7 @@ fn toleration(key: &str, seconds: Option<i64>) -> Toleration {
 /// earlier releases need this, and pods that were created while the operator could not read nodes. `None` if nothing
 /// needs to change. Kubernetes allows no other change of a running pod's tolerations (`validateOnlyAddedTolerations`
 /// in `pkg/apis/core/validation`).
-pub fn without_time_limits(cluster: &ValidatedCluster, pod: &Pod) -> Option<Vec<Toleration>> {
+pub fn without_time_limits(cluster: &Effective, pod: &Pod) -> Option<Vec<Toleration>> {
     let mut all = pod.spec.as_ref()?.tolerations.clone()?;
     let is_default = |one: &Toleration| {
         let is_away = one.key.as_deref().is_some_and(|key| AWAY.contains(&key));
@@ -123,7 +123,7 @@ pub fn etcd_env(policy: &PodPolicy) -> impl Iterator<Item = EnvVar> {
 
 /// The settings in `spec.etcd`, with the defaults. The default quota is at most half of the volume, which also has
 /// to hold etcd's log and a second copy of the database during a defragmentation.
-pub fn etcd_settings(cluster: &ValidatedCluster) -> EtcdSettings {
+pub fn etcd_settings(cluster: &Effective) -> EtcdSettings {
     let volume = cluster.storage.as_ref().and_then(crate::spec::size);
     EtcdSettings { quota_backend_bytes: quota(&cluster.etcd, volume), ..cluster.etcd.settings() }
 }
@@ -155,7 +155,7 @@ mod tests {
     use crate::spec::{VolumeSettings, validate};
     use serde_json::json;
 
-    fn cluster(pod: &serde_json::Value, etcd: &serde_json::Value) -> ValidatedCluster {
+    fn cluster(pod: &serde_json::Value, etcd: &serde_json::Value) -> Effective {
         let cluster = json!({
             "apiVersion": "etcd.coreos.com/v1beta1",
             "kind": "Cluster",
@@ -165,7 +165,7 @@ mod tests {
         validate(&serde_json::from_value(cluster).unwrap())
     }
 
-    fn of(pod: &serde_json::Value) -> ValidatedCluster {
+    fn of(pod: &serde_json::Value) -> Effective {
         cluster(pod, &json!({}))
     }
 
@@ -173,7 +173,7 @@ mod tests {
     fn members_tolerate_an_unreachable_node_if_the_operator_may_read_nodes() {
         let keys = |sees_nodes| {
             let users = json!({"tolerations": [{"key": "etcd", "operator": "Exists"}]});
-            let cluster = ValidatedCluster { sees_nodes, ..of(&users) };
+            let cluster = Effective { sees_nodes, ..of(&users) };
             let all = pod_spec(&cluster, &Placement::default()).tolerations.unwrap().into_iter();
             assert!(all.clone().all(|one| one.toleration_seconds.is_none()));
             all.filter_map(|one| one.key).collect::<Vec<_>>()
@@ -196,7 +196,7 @@ mod tests {
         let seconds: Vec<_> = after.iter().map(|one| one.toleration_seconds).collect();
         assert_eq!(seconds, [Some(30), None]);
         assert_eq!(without_time_limits(&cluster, &pod(&json!(after))), None);
-        let without_nodes = ValidatedCluster { sees_nodes: false, ..cluster };
+        let without_nodes = Effective { sees_nodes: false, ..cluster };
         assert_eq!(without_time_limits(&without_nodes, &pod(&json!([default]))), None);
     }
 
@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn no_user_is_set_where_kubernetes_assigns_one() {
         let numbers = |context: serde_json::Value| {
-            let pod = of(&json!({"assignedUser": true, "securityContext": context})).pod;
+            let pod = of(&json!({"assignedUser": true, "securityContext": context})).followed.pod;
             let its = security(&pod);
             assert_eq!(its.run_as_non_root, Some(true));
             [its.run_as_user, its.run_as_group, its.fs_group]
@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn only_settings_that_a_running_pod_cannot_take_on_need_a_new_pod() {
         let bare = json!({});
-        let template_hash = |it: &ValidatedCluster| template_hash(&it.pod, &it.etcd);
+        let template_hash = |it: &Effective| template_hash(&it.pod, &it.etcd);
         let before = template_hash(&of(&bare));
         assert_eq!(
             template_hash(&of(&json!({"labels": {"a": "b"}, "annotations": {"c": "d"}}))),

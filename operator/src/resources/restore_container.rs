@@ -10,7 +10,7 @@ use crate::resources::member_start::RestoreOrigin;
 use crate::resources::mounts::{DATA_DIR, DATA_MOUNT, DATA_VOLUME, container_security, mount};
 use crate::resources::pod_settings::etcd_settings;
 use crate::resources::pre_stop;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::held_encryption::HeldEncryption;
 
 const TLS_VOLUME: &str = "restore-tls";
@@ -19,7 +19,7 @@ const KEY_VOLUME: &str = "restore-key";
 const KEY_MOUNT: &str = "/etc/etcd-restore/key";
 
 /// Builds the init container. A data directory that it restored before stays as it is.
-pub fn container(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin) -> Container {
+pub fn container(cluster: &Effective, number: u32, origin: &RestoreOrigin) -> Container {
     Container {
         name: RESTORE_CONTAINER.into(),
         image: Some(cluster.image.clone()),
@@ -35,7 +35,7 @@ pub fn container(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin
 }
 
 /// The value of [`api::names::annotations::RESTORE_SPEC`]. Unlike a hash, it also differs after a change was reverted.
-pub fn spec_version(cluster: &ValidatedCluster) -> String {
+pub fn spec_version(cluster: &Effective) -> String {
     let held = if cluster.held_encryption == HeldEncryption::No { "" } else { "-held" };
     format!("{}{held}", cluster.generation)
 }
@@ -50,17 +50,14 @@ pub fn mounts(has_key: bool) -> Vec<VolumeMount> {
 }
 
 /// The flags of a container that restores.
-pub fn common_args(
-    cluster: &ValidatedCluster,
-    has_key: bool,
-) -> impl Iterator<Item = String> + use<> {
+pub fn common_args(cluster: &Effective, has_key: bool) -> impl Iterator<Item = String> + use<> {
     let key = has_key.then(|| format!("--key-file={KEY_MOUNT}/{}", api::names::objects::KEY_FILE));
     let etcdutl = cluster.restores_with_etcdutl.then(|| "--etcdutl=etcdutl".to_owned());
     std::iter::once(format!("--tls-dir={TLS_MOUNT}")).chain(key).chain(etcdutl)
 }
 
 /// The variables of a container that restores.
-pub fn env(cluster: &ValidatedCluster) -> Vec<EnvVar> {
+pub fn env(cluster: &Effective) -> Vec<EnvVar> {
     let ours = [
         ("SSL_CERT_FILE", format!("{}/ca-certificates.crt", pre_stop::FOLDER)),
         // With the quota, the program checks whether the restored database has room, so that etcd accepts writes
@@ -72,7 +69,7 @@ pub fn env(cluster: &ValidatedCluster) -> Vec<EnvVar> {
         .collect()
 }
 
-fn args(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin) -> Vec<String> {
+fn args(cluster: &Effective, number: u32, origin: &RestoreOrigin) -> Vec<String> {
     let member = cluster.name.member(number);
     let mut args = vec![
         "run".to_owned(),

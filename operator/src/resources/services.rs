@@ -7,13 +7,13 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
 
 use crate::resources::{merged, metadata, selector};
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// IPv4 and IPv6 addresses where pods have both, and otherwise the only family.
 pub const IP_FAMILY_POLICY: &str = "PreferDualStack";
 
 /// Gives every member its DNS name, also before its pod is ready: members need the names to find each other.
-pub fn headless_service(cluster: &ValidatedCluster) -> Service {
+pub fn headless_service(cluster: &Effective) -> Service {
     // Some policies, such as that of AKS Automatic, refuse two Services with equal selectors. The UID implies the name.
     let mut members = selector(cluster);
     members.remove(labels::CLUSTER);
@@ -43,7 +43,7 @@ pub fn select_no_pod(service: &mut Service) {
 
 /// The address for clients. It leads only to ready members, and a learner is never ready. Without a type in the spec
 /// the Service keeps one that the user has given to it by hand.
-pub fn client_service(cluster: &ValidatedCluster) -> Service {
+pub fn client_service(cluster: &Effective) -> Service {
     let ServicePolicy { type_, annotations, names: _ } = &cluster.service;
     let type_ = type_.map(ServiceType::as_str);
     let mut meta = metadata(cluster, objects::client_service(&cluster.name.name));
@@ -67,10 +67,7 @@ pub fn client_service(cluster: &ValidatedCluster) -> Service {
 }
 
 /// The type that the Service for clients gets, if it is a load balancer and the spec no longer asks for one.
-pub fn type_after_load_balancer(
-    cluster: &ValidatedCluster,
-    there: &Service,
-) -> Option<ServiceType> {
+pub fn type_after_load_balancer(cluster: &Effective, there: &Service) -> Option<ServiceType> {
     let balancer = ServiceType::LoadBalancer.as_str();
     there.spec.as_ref().filter(|spec| spec.type_.as_deref() == Some(balancer))?;
     let given = there.metadata.annotations.as_ref().and_then(|all| all.get(annotations::GIVEN));

@@ -10,9 +10,9 @@ use crate::resources::image_pull::pull_pod;
 use crate::resources::member_start::{MemberStart, RestoreOrigin};
 use crate::resources::pod::member_pod;
 use crate::resources::services::{client_service, headless_service};
-use crate::spec::{ValidatedCluster, validate};
+use crate::spec::{Effective, validate};
 
-fn cluster() -> ValidatedCluster {
+fn cluster() -> Effective {
     let cluster: Cluster = serde_json::from_value(json!({
         "apiVersion": "etcd.coreos.com/v1beta1",
         "kind": "Cluster",
@@ -137,7 +137,7 @@ fn keys_with_leases_are_left_out_only_on_request() {
 #[test]
 fn etcdutl_is_named_only_with_the_operators_flag() {
     for restores_with_etcdutl in [false, true] {
-        let cluster = ValidatedCluster { restores_with_etcdutl, ..cluster() };
+        let cluster = Effective { restores_with_etcdutl, ..cluster() };
         let args = super::restore_container::container(&cluster, 4, &origin()).args.unwrap();
         assert_eq!(args.contains(&"--etcdutl=etcdutl".into()), restores_with_etcdutl);
     }
@@ -290,7 +290,7 @@ fn pod_of_the_users_making() {
 /// is out of its bounds.
 #[test]
 fn all_containers_of_a_member_have_the_resources_of_the_spec() {
-    let resources = |cluster: &ValidatedCluster| {
+    let resources = |cluster: &Effective| {
         let pod = member_pod(cluster, 0, &MemberStart::Restored(origin()), "guard:1").spec.unwrap();
         let all = pod.init_containers.unwrap().into_iter().chain(pod.containers);
         all.map(|container| container.resources).collect::<Vec<_>>()

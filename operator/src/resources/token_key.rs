@@ -3,14 +3,14 @@
 use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume, VolumeMount};
 
 use crate::resources::mounts::mount;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 const VOLUME: &str = "member-jwt-key";
 const FOLDER: &str = "/etc/etcdtls/member/jwt";
 const FILE: &str = "key.pem";
 
 /// etcd's flag. etcd reads the key only when it starts.
-pub fn etcd_arg(cluster: &ValidatedCluster) -> Option<String> {
+pub fn etcd_arg(cluster: &Effective) -> Option<String> {
     let jwt = cluster.etcd.jwt.as_ref()?;
     let ttl = jwt.ttl.map_or_default(|ttl| format!(",ttl={ttl}"));
     let method = jwt.sign_method.as_str();
@@ -18,12 +18,12 @@ pub fn etcd_arg(cluster: &ValidatedCluster) -> Option<String> {
 }
 
 /// etcd's volume mount.
-pub fn etcd_mount(cluster: &ValidatedCluster) -> Option<VolumeMount> {
+pub fn etcd_mount(cluster: &Effective) -> Option<VolumeMount> {
     cluster.etcd.jwt.as_ref().map(|_| mount(VOLUME, FOLDER, true))
 }
 
 /// The volume with the key.
-pub fn volume(cluster: &ValidatedCluster) -> Option<Volume> {
+pub fn volume(cluster: &Effective) -> Option<Volume> {
     let jwt = cluster.etcd.jwt.as_ref()?;
     let item = KeyToPath { key: jwt.key().to_owned(), path: FILE.into(), mode: None };
     let secret = SecretVolumeSource {

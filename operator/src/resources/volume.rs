@@ -11,11 +11,11 @@ use planner::TlsMode;
 
 use crate::resources::metadata;
 use crate::spec::modes::{RequestedVolume, tls_annotation};
-use crate::spec::{ValidatedCluster, VolumeSettings};
+use crate::spec::{Effective, VolumeSettings};
 
 /// Builds the `PersistentVolumeClaim` of the member with this number.
 pub fn member_claim(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     storage: &VolumeSettings,
     number: u32,
 ) -> PersistentVolumeClaim {
@@ -49,7 +49,7 @@ pub fn mode_annotations(tls: TlsMode, storage: &VolumeSettings) -> BTreeMap<Stri
 
 /// The labels of the user's template, replaced by the operator's own if they have the same keys.
 fn claim_labels(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     storage: &VolumeSettings,
     number: u32,
 ) -> BTreeMap<String, String> {

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
     use crate::certificates::x509::ca::{CertificateAuthority, OF_SIDECARS};
     use crate::clock;
-    use crate::observe::backups;
+    use crate::observe::backups::archive;
     use crate::sidecar::client::tests::{client, sidecar};
 
     /// Of `{"format":1}`.
@@ -117,7 +117,7 @@ mod tests {
             "finishTime": "2026-11-24T03:00:00Z",
             "location": "s3://b/v1/shop/orders/u-7/snapshots/b-2",
         }))
-        .map(|stored| backups::reference(&stored))
+        .map(|stored| archive::reference(&stored))
         .unwrap()
     }
 

@@ -65,6 +65,13 @@ pub fn command(cluster: &Cluster) -> String {
     resolve_command(&ClusterName { namespace, name: cluster.name_any() })
 }
 
+/// The answer that gives up this member's volume. It holds for one outage, so it may stay in Git.
+pub fn volume_answer(cluster: &Cluster, member: &str) -> String {
+    let mut rows = cluster.status.iter().flat_map(|status| &status.member_statuses);
+    let since = rows.find(|row| row.name == member).and_then(|row| row.since.as_ref());
+    format!("{member}/{}", since.map_or_default(|since| since.0))
+}
+
 #[cfg(test)]
 mod tests {
     use api::names::annotations::START_EMPTY;

@@ -9,7 +9,7 @@ use api::names::condition::reason;
 use etcd::{Alarm, AlarmKind, ClusterId};
 use planner::{Plan, etcdctl_command, list, quorum};
 
-use crate::observe::corruption::Corruption;
+use crate::observe::etcd::corruption::Corruption;
 use crate::observe::state::ClusterState;
 
 /// Reason and message of the worst alarm, if one is active.
@@ -120,7 +120,7 @@ pub(crate) mod tests {
 
     use super::*;
     use crate::observe::etcd::EtcdState;
-    use crate::observe::member_answer::MemberAnswer;
+    use crate::observe::etcd::member_answer::MemberAnswer;
     use crate::spec::validate;
     use crate::status;
     use crate::status::events;
@@ -132,7 +132,7 @@ pub(crate) mod tests {
             "spec": {"size": 1}, "status": {"served": true, "clusterId": "c"},
         }))
         .unwrap();
-        let name = validate(&cluster).name;
+        let name = validate(&cluster).followed.name;
         let status = MemberStatus {
             member_id: MemberId(7),
             cluster_id: ClusterId(0xc),
@@ -174,14 +174,7 @@ pub(crate) mod tests {
             },
             image_pulls: BTreeMap::new(),
             copied: None,
-            chosen: None,
             restore_request: None,
-            preflight: planner::Preflight::default(),
-            healing: planner::Healing::default(),
-            replication: BTreeMap::new(),
-            downtimes: Vec::new(),
-            drained: [].into(),
-            move_limits: crate::resources::placement::NodeLimits::default(),
             claims: BTreeMap::new(),
             certificates: Arc::default(),
         }
@@ -195,11 +188,20 @@ pub(crate) mod tests {
             message,
             step: None,
             image_to_pull: None,
+            prospects: Vec::new(),
+            must_stay: [].into(),
             question: None,
             requeue: Requeue::AtRest,
         };
         let now = "2026-11-24T03:00:09Z".parse().unwrap();
-        status::status(&validate(&current.cluster), &current, &plan, false, now)
+        status::status(
+            &validate(&current.cluster),
+            &current,
+            &crate::observe::answers::Answers::default(),
+            &plan,
+            false,
+            now,
+        )
     }
 
     fn condition(status: &ClusterStatus, type_: &str) -> (String, String) {
@@ -228,6 +230,8 @@ pub(crate) mod tests {
                     message: String::new(),
                     step: None,
                     image_to_pull: None,
+                    prospects: Vec::new(),
+                    must_stay: [].into(),
                     question: None,
                     requeue: Requeue::AtRest,
                 };

@@ -18,11 +18,12 @@ use planner::{
     recovery_needs_approval, rollout_needs_user,
 };
 
-use crate::observe::adoption_obstacle::Obstacle;
+use crate::observe::answers::Answers;
+use crate::observe::old_cluster::obstacle::Obstacle;
 use crate::observe::pods::restore::failure_reason;
 use crate::observe::progress_clock::CauseKey;
 use crate::observe::state::ClusterState;
-use crate::spec::{SpecProblem, ValidatedCluster, in_place};
+use crate::spec::{Effective, SpecProblem, in_place};
 use crate::status::members::{changed_labels, pod_is_ready};
 
 /// What ends a cause. An earlier variant outranks a later one. The first stalls a cluster at once, and the others share
@@ -77,19 +78,17 @@ impl Cause {
 /// What one reconcile has found.
 pub struct Situation<'a> {
     /// The spec and its problems.
-    pub cluster: &'a ValidatedCluster,
+    pub cluster: &'a Effective,
     /// What was read.
     pub current: &'a ClusterState,
     /// The plan as it is reported.
     pub plan: &'a Plan,
     /// Whether a recovery waits until the user has chosen one of two histories.
     pub must_choose_history: bool,
-    /// What keeps the cluster from taking over the etcd of `spec.adopt`.
-    pub adoption_obstacle: Option<&'a Obstacle>,
+    /// What was found out besides.
+    pub answers: &'a Answers,
     /// Whether a policy or a validation rule has refused a write.
     pub is_ruled_out: bool,
-    /// What becomes of the members that are not healthy.
-    pub prospects: &'a [Prospect],
     /// The name of the Service for clients, if it is missing.
     pub missing_service: Option<&'a str>,
     /// What the backup sidecar has reported last.
@@ -237,12 +236,12 @@ impl Situation<'_> {
         let observed = &self.current.observed;
         let has_begun = observed.has_served() || observed.record.restore.is_some();
         (crate::spec::source::is_store(&self.current.cluster) && !has_begun)
-            .then_some(&observed.source)
+            .then_some(&self.answers.source)
     }
 
     /// A member that only the user can put right. A pause is the time for such changes by hand.
     fn kept_member(&self) -> Option<Cause> {
-        let message = self.prospects.iter().find_map(|prospect| match prospect {
+        let message = self.plan.prospects.iter().find_map(|prospect| match prospect {
             Prospect::Kept(exception) => self.why_kept(*exception),
             _ => None,
         })?;
@@ -252,7 +251,7 @@ impl Situation<'_> {
 
     /// The phase of a cluster whose members all answer stays `Running`, but Services lead only to ready pods.
     fn unready_member(&self) -> Option<Cause> {
-        let is_unready = self.prospects.contains(&Prospect::Kept(Exception::OwnAccess));
+        let is_unready = self.plan.prospects.contains(&Prospect::Kept(Exception::OwnAccess));
         (is_unready && self.plan.phase == Phase::Running).then(|| {
             let pod = self.current.pods.values().find(|pod| !pod_is_ready(pod));
             let namespace = &self.current.name.namespace;
@@ -313,7 +312,7 @@ impl Situation<'_> {
     fn awaits_running_etcd(&self) -> bool {
         let etcd = &self.current.etcd;
         let is_silent = etcd.list.as_ref().is_none_or(|(list, _)| etcd.misses_one_of(list));
-        matches!(self.adoption_obstacle, Some(Obstacle::Unavailable(_)))
+        matches!(self.answers.running, Some(Err(Obstacle::Unavailable(_))))
             || self.cluster.desired.adopts.is_some() && is_silent
     }
 
@@ -323,7 +322,7 @@ impl Situation<'_> {
             || self.current.observed.archive == Archive::NoPolicy
             || recovery_needs_approval(&self.cluster.desired, &self.current.observed)
             || self.must_choose_history
-            || self.current.observed.read_back.is_some() && self.plan.question.is_some()
+            || self.answers.read_back.is_some() && self.plan.question.is_some()
     }
 
     /// A restore in place goes back by itself, and any other is retried after a change of the spec.

@@ -8,7 +8,7 @@ use planner::{Phase, Plan, PodState, list, quorum, status_command};
 
 use crate::observe::pods::restore::failure_reason;
 use crate::observe::state::ClusterState;
-use crate::spec::{SpecProblem, ValidatedCluster};
+use crate::spec::{Effective, SpecProblem};
 use crate::status::condition::ConditionValue;
 use crate::status::members::member_name;
 use crate::status::message::frozen_source;
@@ -16,7 +16,7 @@ use crate::status::{alarms, plain_clients, recovery, root_user};
 
 /// The conditions after this reconcile. A condition that did not change keeps its transition time.
 pub fn conditions(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     current: &ClusterState,
     plan: &Plan,
     is_refused: bool,
@@ -59,7 +59,7 @@ pub fn conditions(
 }
 
 /// The planner gives up for a failed copy, or else for the first problem that blocks.
-fn has_failed_for(problem: &SpecProblem, cluster: &ValidatedCluster, plan: &Plan) -> bool {
+fn has_failed_for(problem: &SpecProblem, cluster: &Effective, plan: &Plan) -> bool {
     let failed_copy = cluster.problems.iter().find(|it| it.reason == reason::FREEZE_TIMED_OUT);
     let cause = failed_copy.or_else(|| cluster.blocked());
     plan.phase == Phase::Failed && cause.is_some_and(|cause| std::ptr::eq(cause, problem))
@@ -92,7 +92,7 @@ fn is_good_when_true(type_: &str) -> bool {
 }
 
 /// `StorageReady` while the volumes have no problem.
-fn volumes(cluster: &ValidatedCluster) -> Option<ConditionValue> {
+fn volumes(cluster: &Effective) -> Option<ConditionValue> {
     let type_ = condition::STORAGE_READY;
     let is_well = cluster.problems.iter().all(|problem| problem.condition != type_);
     let message = "the members' volumes match spec.storage".to_owned();
@@ -102,10 +102,7 @@ fn volumes(cluster: &ValidatedCluster) -> Option<ConditionValue> {
 
 /// `TLSReady` and `AuthReady` while certificates and credentials have no problem. `cluster.problems` holds the
 /// problems.
-fn certificates_and_user(
-    cluster: &ValidatedCluster,
-    current: &ClusterState,
-) -> Vec<ConditionValue> {
+fn certificates_and_user(cluster: &Effective, current: &ClusterState) -> Vec<ConditionValue> {
     let spec = &current.cluster.spec;
     let is_well = |type_: &str| cluster.problems.iter().all(|problem| problem.condition != type_);
     let (why, message) = match (&current.certificates.notice, plain_clients::notice(cluster)) {
@@ -210,7 +207,7 @@ fn needs_user(current: &ClusterState, plan: &Plan) -> bool {
 }
 
 fn progressing(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     current: &ClusterState,
     plan: &Plan,
     now: Timestamp,
@@ -253,7 +250,7 @@ fn progressing(
 }
 
 fn degraded(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     current: &ClusterState,
     plan: &Plan,
     is_refused: bool,
@@ -315,7 +312,7 @@ fn degraded(
     }
 }
 
-fn paused(cluster: &ValidatedCluster) -> ConditionValue {
+fn paused(cluster: &Effective) -> ConditionValue {
     let (status, reason, message) = if cluster.desired.paused {
         (status::TRUE, reason::PAUSED, "nothing is changed until spec.paused is false")
     } else {
@@ -361,14 +358,14 @@ mod tests {
     use crate::spec::{SpecProblem, validate};
     use crate::status::alarms::tests::current;
 
-    fn found(cluster: &ValidatedCluster, current: &ClusterState) -> impl Fn(&str) -> Condition {
+    fn found(cluster: &Effective, current: &ClusterState) -> impl Fn(&str) -> Condition {
         found_in(Phase::Running, false, cluster, current)
     }
 
     fn found_in(
         phase: Phase,
         is_refused: bool,
-        cluster: &ValidatedCluster,
+        cluster: &Effective,
         current: &ClusterState,
     ) -> impl Fn(&str) -> Condition {
         let plan = Plan {
@@ -376,6 +373,8 @@ mod tests {
             message: "said".into(),
             step: None,
             image_to_pull: None,
+            prospects: Vec::new(),
+            must_stay: [].into(),
             question: None,
             requeue: Requeue::AtRest,
         };

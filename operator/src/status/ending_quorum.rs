@@ -56,6 +56,8 @@ mod tests {
                 message: String::new(),
                 step: None,
                 image_to_pull: None,
+                prospects: Vec::new(),
+                must_stay: [].into(),
                 question: None,
                 requeue: Requeue::Soon,
             };

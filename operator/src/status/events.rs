@@ -239,6 +239,8 @@ mod tests {
             message,
             step,
             image_to_pull: None,
+            prospects: Vec::new(),
+            must_stay: [].into(),
             question: None,
             requeue: Requeue::Soon,
         }

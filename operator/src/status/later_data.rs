@@ -25,7 +25,7 @@ pub use self::other_data::{
     ask_to_decline, decline_question, is_just_declined, last_question, other_data_message,
 };
 use crate::k8s::events::ClusterEvent;
-use crate::observe::later_data::LaterData;
+use crate::observe::backups::later_data::LaterData;
 use crate::spec::origin::uid_in;
 use crate::spec::{in_place, origin, question, source};
 use crate::status::conditions::since;

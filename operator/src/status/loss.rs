@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::ResourceExt;
 
-use crate::observe::restore_kind::RestoreKind;
+use crate::observe::backups::restore_kind::RestoreKind;
 use crate::spec::question;
 
 /// Releases up to 0.1.2 asked for no acknowledgement, and ended their warning after this time.

@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use planner::{Member, PodState, list};
 
-use crate::observe::containers::last_ending;
+use crate::observe::pods::containers::last_ending;
 use crate::observe::state::ClusterState;
 use crate::record::restore;
 
@@ -282,7 +282,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::observe::member_answer::MemberAnswer;
+    use crate::observe::etcd::member_answer::MemberAnswer;
     use crate::status::alarms::tests::current;
 
     #[test]

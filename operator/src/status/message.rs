@@ -7,11 +7,16 @@ use api::names::condition::{DEGRADED, FREQUENT_REPLACEMENTS, MEMBERS_TOGETHER, r
 use planner::{Phase, Plan, Requeue};
 
 use crate::observe::state::ClusterState;
-use crate::spec::{SpecProblem, ValidatedCluster};
+use crate::spec::{Effective, SpecProblem};
 use crate::status::{alarms, recovery};
 
 /// The message of the new status.
-pub fn message(cluster: &ValidatedCluster, current: &ClusterState, plan: &Plan) -> String {
+pub fn message(
+    cluster: &Effective,
+    current: &ClusterState,
+    plan: &Plan,
+    has_remark: bool,
+) -> String {
     if matches!(plan.phase, Phase::QuorumLost | Phase::Unrecoverable | Phase::Failed) {
         return plan.message.clone();
     }
@@ -19,7 +24,7 @@ pub fn message(cluster: &ValidatedCluster, current: &ClusterState, plan: &Plan) 
         .map(|(_, alarm)| alarm)
         .or_else(|| frozen_source(current))
         .or_else(|| recovery::unreachable_members(current, plan))
-        .or_else(|| problem(cluster, current, plan).map(|it| it.message.clone()))
+        .or_else(|| problem(cluster, plan, has_remark).map(|it| it.message.clone()))
         .unwrap_or_else(|| plan.message.clone())
 }
 
@@ -35,11 +40,7 @@ pub fn frozen_source(current: &ClusterState) -> Option<String> {
 }
 
 /// The problem that matters more than the plan, if there is one.
-fn problem<'a>(
-    cluster: &'a ValidatedCluster,
-    current: &ClusterState,
-    plan: &Plan,
-) -> Option<&'a SpecProblem> {
+fn problem<'a>(cluster: &'a Effective, plan: &Plan, has_remark: bool) -> Option<&'a SpecProblem> {
     let degrading = cluster.problems.iter().find(|it| it.condition == DEGRADED);
     if let Some(problem) = degrading.filter(|_| plan.phase != Phase::NoQuorum) {
         // The plan also says which step has failed because of it.
@@ -49,7 +50,6 @@ fn problem<'a>(
         return None;
     }
     // The plan has a remedy of its own for members that stay together.
-    let has_remark = current.observed.sharing.message.is_some();
     let is_reported = |it: &&SpecProblem| match it.reason {
         reason::VOLUME_GROWING | reason::VOLUMES_CHANGING => false,
         _ => ![MEMBERS_TOGETHER, FREQUENT_REPLACEMENTS].contains(&it.condition) || !has_remark,
@@ -79,6 +79,8 @@ mod tests {
             message: "planned".into(),
             step: None,
             image_to_pull: None,
+            prospects: Vec::new(),
+            must_stay: [].into(),
             question: None,
             requeue,
         }
@@ -109,7 +111,14 @@ mod tests {
             };
             cluster.problems = problems.iter().map(problem).collect();
             let now = jiff::Timestamp::UNIX_EPOCH;
-            let status = crate::status::status(&cluster, &current, &plan(phase), false, now);
+            let status = crate::status::status(
+                &cluster,
+                &current,
+                &crate::observe::answers::Answers::default(),
+                &plan(phase),
+                false,
+                now,
+            );
             assert_eq!(status.message.as_deref(), Some(expected), "{phase:?} {problems:?}");
             for words in problems.iter().map(|it| it.1).chain(["planned"]) {
                 assert!(status.conditions.iter().any(|it| it.message.contains(words)), "{words}");
@@ -124,7 +133,7 @@ mod tests {
         let status = json!({"adoption": {"oldMembers": [], "frozen": frozen}});
         let mut current = current("");
         Arc::make_mut(&mut current.cluster).status = serde_json::from_value(status).unwrap();
-        let said = message(&validate(&current.cluster), &current, &plan(Phase::Creating));
+        let said = message(&validate(&current.cluster), &current, &plan(Phase::Creating), false);
         let expected =
             "the etcd at http://old:2379 has been refusing writes since 2026-11-24T03:00:00Z";
         assert!(said.starts_with(expected), "{said}");

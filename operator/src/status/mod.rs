@@ -32,15 +32,17 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use planner::Plan;
 
+use crate::observe::answers::Answers;
 use crate::observe::state::ClusterState;
 use crate::record::{failed_joins, last_good_pods};
-use crate::spec::{self, ValidatedCluster};
+use crate::spec::{self, Effective};
 
 /// The status after this reconcile. It equals the one before if nothing changed. `is_refused`: Kubernetes refuses
 /// the pod of a member that the operator has to create, and the plan's message has the reason.
 pub fn status(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     current: &ClusterState,
+    answers: &Answers,
     plan: &Plan,
     is_refused: bool,
     now: Timestamp,
@@ -58,10 +60,11 @@ pub fn status(
     records.future_target = spec::restore::future_target(&current.cluster, now);
     records.credentials = credentials::observed(records.credentials.take(), current, now);
     records.reads_nodes = Some(cluster.sees_nodes);
-    records.downtimes.clone_from(&current.downtimes);
+    records.downtimes.clone_from(&answers.repairs.downtimes);
     records.failed_joins = failed_joins::remaining(&current.cluster, plan.phase);
     after.phase = Some(phase(plan.phase));
-    after.message = Some(message::message(cluster, current, plan));
+    after.message =
+        Some(message::message(cluster, current, plan, answers.repairs.sharing.message.is_some()));
     after.observed_generation = current.cluster.metadata.generation;
     after.size = members(current).or(before.size).or(Some(0));
     after.ready =

@@ -115,6 +115,8 @@ mod tests {
             message: "a step".into(),
             step: Some(step),
             image_to_pull: None,
+            prospects: Vec::new(),
+            must_stay: [].into(),
             question: None,
             requeue: Requeue::Soon,
         };

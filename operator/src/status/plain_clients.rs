@@ -3,10 +3,10 @@
 use api::names::{condition::TLS_READY, objects};
 use planner::{Phase, Plan, TlsMode, TlsModes};
 
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// That members with certificates also serve plain clients, and what comes next.
-pub fn notice(cluster: &ValidatedCluster) -> Option<String> {
+pub fn notice(cluster: &Effective) -> Option<String> {
     let progress = cluster.tls_progress;
     match (progress.wanted, progress.modes.least_secure) {
         (TlsMode::Plain, _) | (_, TlsMode::Secure) => None,
@@ -31,7 +31,7 @@ pub fn notice(cluster: &ValidatedCluster) -> Option<String> {
 /// Adds the notice if the planner has nothing to do. Between two passes, the cluster does not match its spec yet. During
 /// one, only `TLSReady` has the notice.
 #[must_use]
-pub fn with_plain_clients(mut plan: Plan, cluster: &ValidatedCluster) -> Plan {
+pub fn with_plain_clients(mut plan: Plan, cluster: &Effective) -> Plan {
     if plan.phase != Phase::Running {
         return plan;
     }

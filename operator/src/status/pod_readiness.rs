@@ -56,6 +56,8 @@ mod tests {
                 message,
                 step: None,
                 image_to_pull: None,
+                prospects: Vec::new(),
+                must_stay: [].into(),
                 question: None,
                 requeue: recheck,
             };

@@ -40,7 +40,7 @@ pub fn findings(situation: &Situation<'_>, conditions: &[Condition], now: Timest
         return Findings { causes, ..Findings::default() };
     }
     let mut attempts = attempts(situation);
-    if awaits_deadline(situation.prospects) {
+    if awaits_deadline(&situation.plan.prospects) {
         // A value that never rises does not hold the clock.
         attempts.insert(Attempt::Deadline, (!is_only_waiting).then_some(0));
     }
@@ -121,7 +121,7 @@ fn attempts(situation: &Situation<'_>) -> HashMap<Attempt, Option<u64>> {
     let task = observed.space.running.map(|task| Attempt::Maintenance(task.since));
     let limited = restores.chain(copies).chain(running_backup(situation)).chain(task);
 
-    let received = current.replication.iter();
+    let received = situation.answers.repairs.replication.iter();
     let received = received.map(|(number, bytes)| (Attempt::Receiving(*number), Some(*bytes)));
     // The applied index alone would also rise in a member that never catches up.
     let applied = observed.revisions.iter().filter_map(|(number, revision)| {

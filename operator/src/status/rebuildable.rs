@@ -17,8 +17,8 @@ use api::sidecar_protocol::{Check, CheckResults, Report, StoreState, StoredBacku
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::observe::bucket_sites::Sites;
-use crate::observe::later_data::LaterData;
+use crate::observe::backups::bucket_sites::Sites;
+use crate::observe::backups::later_data::LaterData;
 use crate::observe::state::ClusterState;
 use crate::sidecar::state::BackupState;
 use crate::spec::modes::TlsProgress;

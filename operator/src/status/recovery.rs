@@ -131,6 +131,8 @@ mod tests {
             message: "why".into(),
             step: None,
             image_to_pull: None,
+            prospects: Vec::new(),
+            must_stay: [].into(),
             question: None,
             requeue: Requeue::Soon,
         }
@@ -244,7 +246,7 @@ mod tests {
             "metadata": {"name": "orders-0003", "labels": {labels::COMPONENT: component}}
         }));
         ClusterState {
-            name: spec::validate(&cluster).name,
+            name: spec::validate(&cluster).followed.name,
             cluster: Arc::new(cluster),
             pods: [(3, Arc::new(pod.unwrap()))].into(),
             etcd: EtcdState { answers: [].into(), ..EtcdState::default() },
@@ -257,14 +259,7 @@ mod tests {
             },
             image_pulls: std::collections::BTreeMap::new(),
             copied: None,
-            chosen: None,
             restore_request: None,
-            preflight: planner::Preflight::default(),
-            healing: planner::Healing::default(),
-            replication: std::collections::BTreeMap::new(),
-            downtimes: Vec::new(),
-            drained: [].into(),
-            move_limits: crate::resources::placement::NodeLimits::default(),
             claims: std::collections::BTreeMap::new(),
             certificates: Arc::default(),
         }

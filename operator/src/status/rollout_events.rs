@@ -60,6 +60,8 @@ mod tests {
             message: "as planned".into(),
             step: None,
             image_to_pull: None,
+            prospects: Vec::new(),
+            must_stay: [].into(),
             question: None,
             requeue: Requeue::Soon,
         };

@@ -79,6 +79,8 @@ mod tests {
             message: "waiting".into(),
             step: None,
             image_to_pull: None,
+            prospects: Vec::new(),
+            must_stay: [].into(),
             question: None,
             requeue: Requeue::Later,
         };

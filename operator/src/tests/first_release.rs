@@ -23,8 +23,11 @@ use crate::k8s::fake_api_server::FakeApiServer;
 use crate::k8s::watches::Caches;
 use crate::metrics::step_name;
 use crate::observe::etcd::EtcdState;
+use crate::observe::members::revisions;
 use crate::observe::nodes::Nodes;
-use crate::observe::{pods, record, revisions, volumes};
+use crate::observe::pods;
+use crate::observe::pods::volumes;
+use crate::observe::record;
 use crate::spec::validate;
 
 /// Each stage, and the step that the first release took next.
@@ -136,7 +139,8 @@ async fn plan(stage: &Stage) -> Plan {
         revisions,
         ..Observed::default()
     };
-    planner::plan(&spec.desired, &observed, &planner::Circumstances::default(), stage.now())
+    let (desired, now) = (spec.followed.desired, stage.now());
+    planner::plan(&planner::Input { desired, observed, now, ..planner::Input::default() })
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use planner::{Storage, TlsMode};
 use serde_json::{Value, from_value, json, to_value};
 
-use crate::observe::modes;
+use crate::observe::members::modes;
 use crate::observe::state::fixture;
 use crate::spec::modes::RequestedVolume;
 use crate::spec::validate;

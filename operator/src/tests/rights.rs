@@ -40,7 +40,7 @@ const USES: &[Use] = &[
     ("backups", &["delete"], "src/apply/backup_objects/mod.rs", "deleting a record"),
     ("backups/status", &["update"], "src/apply/backup_objects/mod.rs", "replace_status"),
     ("etcdrestores", &["list", "watch"], WATCHES, "(restores, on_restores) = watch"),
-    ("etcdrestores", &["get"], "src/observe/in_place.rs", "reading an EtcdRestore"),
+    ("etcdrestores", &["get"], "src/observe/backups/in_place.rs", "reading an EtcdRestore"),
     ("etcdrestores/status", &["update"], "src/controllers/etcd_restore/mod.rs", "replace_status"),
     ("deployments", &["list", "watch"], WATCHES, "(deployments, on_deployments) = cached"),
     (
@@ -57,7 +57,12 @@ const USES: &[Use] = &[
     ("persistentvolumeclaims", &["get"], "src/apply/backup_volume.rs", "self.claims.get("),
     ("persistentvolumeclaims", &["create"], "src/apply/backup_volume.rs", "self.claims.create("),
     ("persistentvolumeclaims", &["delete"], "src/apply/backup_volume.rs", "self.claims.delete("),
-    ("persistentvolumeclaims", &["get", "list"], "src/observe/volumes.rs", "listing the claims"),
+    (
+        "persistentvolumeclaims",
+        &["get", "list"],
+        "src/observe/pods/volumes.rs",
+        "listing the claims",
+    ),
     (
         "persistentvolumeclaims",
         &["create", "delete"],
@@ -65,7 +70,7 @@ const USES: &[Use] = &[
         "self.claims().create(",
     ),
     ("persistentvolumeclaims", &["patch"], "src/apply/volume_sizes.rs", "resizing a claim"),
-    ("persistentvolumes", &["get"], "src/observe/volumes.rs", "reading a volume"),
+    ("persistentvolumes", &["get"], "src/observe/pods/volumes.rs", "reading a volume"),
     ("secrets", &["get"], "src/certificates/secrets.rs", "reading a Secret"),
     ("secrets", &["create", "patch"], "src/certificates/secrets.rs", "self.objects().apply("),
     ("secrets", &["delete"], "src/certificates/secrets.rs", "remove::<Secret>"),
@@ -80,7 +85,7 @@ const USES: &[Use] = &[
     ("nodes", &["list", "watch"], WATCHES, "watch(Api::all(client.clone()), all, prune_node)"),
     ("nodes", &["get"], "src/observe/nodes.rs", "reading a node"),
     ("leases", &["get"], "src/controllers/other_operator.rs", "reading a Lease"),
-    ("leases", &["get"], "src/observe/missing_pods.rs", "reading a node's Lease"),
+    ("leases", &["get"], "src/observe/members/missing_pods.rs", "reading a node's Lease"),
     ("events", &["create", "patch"], "src/k8s/events.rs", "recorder.publish"),
 ];
 

@@ -93,7 +93,7 @@ fn the_hash_of_pod_settings_stays() {
         json!({"size": 3, "pod": every_pod_setting(), "etcd": etcd}),
     ];
     assert_eq!(
-        specs.map(|spec| validate(&of_spec(&spec)).desired.template),
+        specs.map(|spec| validate(&of_spec(&spec)).followed.desired.template),
         ["9fbf5e7c32401396", "9fbf5e7c32401396", "59d603f2571a60e1", "122c211e678a33ae"]
     );
 }

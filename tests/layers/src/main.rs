@@ -29,8 +29,10 @@ const OPERATOR: &[&str] = &[
     "certificates",
     "sidecar",
     "observe",
+    "effective",
     "status",
     "apply",
+    "inquire",
     "controllers",
     "process",
 ];

@@ -1,6 +1,6 @@
 //! Limits a plan to the steps that are safe while a cluster's TLS certificates cannot be used.
 
-use crate::values::circumstances::UnusableCertificates;
+use crate::values::input::UnusableCertificates;
 use crate::values::observed::{Membership, Observed};
 use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 
@@ -112,17 +112,7 @@ mod tests {
         certificates: &UnusableCertificates,
         observed: &Observed,
     ) -> (Option<Step>, String) {
-        let phase = Phase::Healing;
-        let requeue = Requeue::Soon;
-        let message = "as planned".to_owned();
-        let plan = Plan {
-            phase,
-            message,
-            step: Some(step.clone()),
-            image_to_pull: None,
-            question: None,
-            requeue,
-        };
+        let plan = Plan::act(Phase::Healing, step.clone(), "as planned");
         let is_stopping = false;
         let plan = limit(plan, certificates, is_stopping, observed);
         (plan.step, plan.message)

@@ -77,11 +77,12 @@ impl Clock {
         &self.downtimes
     }
 
-    /// Takes a reading. `scheduled` are the pods that have a node.
+    /// Takes a reading. `scheduled` are the pods that have a node, and `moving` is the member that moves to another one.
     pub fn advance(
         &mut self,
         observed: &Observed,
         scheduled: &BTreeSet<u32>,
+        moving: Option<u32>,
         is_paused: bool,
         now: Timestamp,
     ) {
@@ -103,7 +104,11 @@ impl Clock {
                 earlier.map(|downtime| downtime.healthy(now))
             } else {
                 let new = Downtime { stage, ..Downtime::default() };
-                Some(earlier.map_or(new, |downtime| downtime.plus(gap)).down(observed, number))
+                Some(
+                    earlier
+                        .map_or(new, |downtime| downtime.plus(gap))
+                        .down(observed, number, moving),
+                )
             };
             self.downtimes.extend(downtime.map(|downtime| (number, downtime)));
         }
@@ -150,12 +155,12 @@ impl Downtime {
         Self { total: add(self.total), restarted, running, moving, ..self }
     }
 
-    fn down(self, observed: &Observed, number: u32) -> Self {
+    fn down(self, observed: &Observed, number: u32, moving: Option<u32>) -> Self {
         let runs = observed.pods.get(&number).is_some_and(MemberPod::runs);
         let of_volume = observed.volumes.get(&number).and_then(|volume| volume.node_away.as_ref());
         let has_lost_node = [observed.node_of(number), of_volume].contains(&Some(&NodeState::Gone));
-        let restart =
-            restart(observed, number).filter(|it| Some(*it) > self.restarted.map(|(last, _)| last));
+        let restart = restart(observed, number, moving)
+            .filter(|it| Some(*it) > self.restarted.map(|(last, _)| last));
         Self {
             restarted: restart.map(|it| (it, SignedDuration::ZERO)).or(self.restarted),
             running: self.running.or(runs.then_some(SignedDuration::ZERO)),
@@ -166,7 +171,7 @@ impl Downtime {
     }
 }
 
-fn restart(observed: &Observed, number: u32) -> Option<Restart> {
+fn restart(observed: &Observed, number: u32, moving: Option<u32>) -> Option<Restart> {
     let change = observed.revisions.get(&number).and_then(|revision| revision.change.as_ref());
     let is_outdated = observed.pods.get(&number).is_some_and(|pod| pod.state == PodState::Outdated);
     if is_outdated || change.is_some_and(|change| change.back) {
@@ -174,8 +179,7 @@ fn restart(observed: &Observed, number: u32) -> Option<Restart> {
     }
     let is_recreated =
         observed.record.rollout.as_ref().is_some_and(|it| it.is_recreating(Some(number)));
-    (is_recreated || change.is_some() || observed.sharing.moves == Some(number))
-        .then_some(Restart::Change)
+    (is_recreated || change.is_some() || moving == Some(number)).then_some(Restart::Change)
 }
 
 fn stage(member: Option<&Member>) -> Stage {

@@ -6,14 +6,16 @@ use jiff::Timestamp;
 
 use crate::values::databases::AlarmKind;
 use crate::values::desired::Desired;
-use crate::values::healing::{Healing, NO_OUTAGE};
-use crate::values::inputs::Inputs;
-use crate::values::modes::{Modes, UNCHANGED};
+use crate::values::healing::Healing;
+use crate::values::input::Input;
+use crate::values::modes::Modes;
 use crate::values::observed::{Member, MemberPod, Members, Observed, PodRole, quorum};
 
 /// The membership that etcd confirmed, with all other observations.
 #[derive(Clone, Copy)]
 pub(crate) struct ClusterView<'a> {
+    pub(crate) input: &'a Input,
+    /// Its size differs from the input's while a rollout holds the cluster at another one.
     pub(crate) desired: &'a Desired,
     pub(crate) observed: &'a Observed,
     pub(crate) members: &'a Members,
@@ -23,19 +25,9 @@ pub(crate) struct ClusterView<'a> {
 }
 
 impl<'a> ClusterView<'a> {
-    pub(crate) fn of(inputs: Inputs<'a>, members: &'a Members) -> Self {
-        let Inputs { desired, observed, modes, healing, now, .. } = inputs;
-        Self { desired, observed, members, modes, healing, now }
-    }
-
-    /// Builds a view without changes of mode and without deadlines, for rules that neither start a rollout nor heal.
-    pub(crate) fn new(
-        desired: &'a Desired,
-        observed: &'a Observed,
-        members: &'a Members,
-        now: Timestamp,
-    ) -> Self {
-        Self { desired, observed, members, modes: &UNCHANGED, healing: &NO_OUTAGE, now }
+    pub(crate) fn of(input: &'a Input, members: &'a Members) -> Self {
+        let Input { desired, observed, modes, healing, .. } = input;
+        Self { input, desired, observed, members, modes, healing, now: input.now }
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &'a Member> + use<'a> {

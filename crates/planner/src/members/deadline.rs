@@ -14,6 +14,7 @@ use crate::members::revisions::revision;
 use crate::values::healing::InTheWay;
 use crate::values::node::NodeState;
 use crate::values::observed::{Member, MemberPod, PodRole, PodState};
+use crate::values::prospect::{Exception, Prospect};
 
 /// The shortest time that a running etcd gets. While it replays its log, nothing shows its progress.
 pub const REPLAY_TIME: SignedDuration = SignedDuration::from_mins(15);
@@ -28,39 +29,6 @@ const MOVE_TIME: SignedDuration = SignedDuration::from_mins(8);
 /// After this many new members in a row have failed to join, the next one stays as it is. Their cause is evidently not
 /// one that another member would escape.
 pub const MOST_FAILED_JOINS: usize = 2;
-
-/// Why a member that is not healthy is kept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Exception {
-    /// The operator is changing its image or its pod, or defragments it. A rollout takes a failed change back itself.
-    OwnChange,
-    /// It takes part in the cluster, and only the operator cannot see it serve: its etcd wants a login, the leader
-    /// still replicates to it, or it answers but its pod or its node is not ready.
-    OwnAccess,
-    /// The user has changed the labels of its pod.
-    UserEdit,
-    /// Members disagree without a majority, or its volume holds somebody else's data. Either may be the last copy.
-    DisputedData,
-    /// Kubernetes refuses a successor or finds no node for it, or successors keep failing.
-    NoPlace,
-    /// Its successor needs its volume or its share of a quota, and the user has not allowed the volume to be deleted.
-    OwnVolume,
-    /// The operator did not add it, or did not add another member, which a new pod's `--initial-cluster` cannot name.
-    Unmanaged,
-}
-
-/// What becomes of a member that is not healthy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Prospect {
-    /// It is replaced at this time unless it recovers.
-    ReplacedAt(Timestamp),
-    /// It is removed as soon as the others have a healthy quorum.
-    Removed,
-    /// It is removed as soon as the pod of its successor has started.
-    Succeeded,
-    /// It is not replaced.
-    Kept(Exception),
-}
 
 impl<'a> ClusterView<'a> {
     /// What becomes of this member. `None` if it is healthy.

@@ -7,7 +7,7 @@ use crate::members::unmanaged::Approval;
 use crate::recovering::{recovery, unusable_backups};
 use crate::values::backups::{BackupRef, ReadBack};
 use crate::values::desired::Desired;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::node::NodeState;
 use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
@@ -55,14 +55,14 @@ fn assess<'a>(desired: &Desired, observed: &'a Observed) -> Option<(QuorumLoss, 
 }
 
 /// What replaces or amends `usual`, if that waits for a survivor or tries to back one up.
-pub(crate) fn plan(inputs: Inputs<'_>, usual: &Plan) -> Option<Plan> {
-    let Inputs { desired, observed, in_place, .. } = inputs;
+pub(crate) fn plan(input: &Input, usual: &Plan) -> Option<Plan> {
+    let Input { desired, observed, in_place, .. } = input;
     let is_held_up = match &usual.step {
         Some(Step::SaveRecord(RecordChange::Restore(next))) => next.is_saving(),
         Some(Step::OrderBackup { .. }) => true,
         step => step.is_none() && matches!(usual.phase, Phase::QuorumLost | Phase::Recovering),
     };
-    let read = observed.read_back.as_ref().filter(|_| is_held_up && in_place.recorded.is_none())?;
+    let read = input.read_back.as_ref().filter(|_| is_held_up && in_place.recorded.is_none())?;
     let (loss, backup) = assess(desired, observed).filter(|(_, it)| it.id == read.backup)?;
     let restore = observed.record.restore.as_ref();
     let first = restore.map(|restore| restore.first).or_else(|| observed.next_number())?;

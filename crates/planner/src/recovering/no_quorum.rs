@@ -11,7 +11,7 @@ use crate::recovering::quorum_wait::wait_for_quorum;
 use crate::recovering::recovery;
 use crate::running::{return_on_volume, rollout};
 use crate::values::backups::Archive;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::node::UNUSUAL_WAIT;
 use crate::values::observed::{Observed, PodState};
 use crate::values::plan::{Phase, Plan, RecordChange, Step};
@@ -19,28 +19,28 @@ use crate::values::plan::{Phase, Plan, RecordChange, Step};
 const RUNBOOK: &str = "docs/runbook.md#the-only-member-crashes";
 
 /// Takes the next step toward a quorum, or waits. `why` says why the operator has no member list.
-pub(crate) fn plan(inputs: Inputs<'_>, why: &str) -> Plan {
-    let Inputs { desired, observed, .. } = inputs;
+pub(crate) fn plan(input: &Input, why: &str) -> Plan {
+    let Input { desired, observed, .. } = input;
     if let Some(plan) = record_served(observed) {
         return plan;
     }
     // If the spec's pod template keeps members from starting, record that first, so that new pods get the last good
     // template.
-    if let Some(plan) = rollout::fail_template_without_quorum(inputs, Phase::NoQuorum) {
+    if let Some(plan) = rollout::fail_template_without_quorum(input, Phase::NoQuorum) {
         return plan;
     }
-    if let Some(plan) = return_on_volume::without_quorum(inputs, NO_RESTORE) {
+    if let Some(plan) = return_on_volume::without_quorum(input, NO_RESTORE) {
         return plan;
     }
     let loss = QuorumLoss::of(desired, observed, NO_RESTORE);
     if loss.is_lost() {
-        return recovery::begin(inputs, &loss);
+        return recovery::begin(input, &loss);
     }
-    if let Some(plan) = rollout::roll_back_without_quorum(inputs, &loss) {
+    if let Some(plan) = rollout::roll_back_without_quorum(input, &loss) {
         return plan;
     }
     let plan = wait_for_quorum(desired, observed, &loss, why);
-    match only_member_crashes(inputs, &loss) {
+    match only_member_crashes(input, &loss) {
         Some(message) => Plan { message, ..plan },
         None => plan,
     }
@@ -65,8 +65,8 @@ fn record_served(observed: &Observed) -> Option<Plan> {
 
 /// The message for a cluster whose only member keeps crashing. Only the member's log says whether its data is the cause,
 /// and that data may be newer than any backup, so a person decides.
-fn only_member_crashes(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<String> {
-    let Inputs { desired, observed, now, .. } = inputs;
+fn only_member_crashes(input: &Input, loss: &QuorumLoss) -> Option<String> {
+    let &Input { ref desired, ref observed, now, .. } = input;
     if loss.voters != 1 {
         return None;
     }

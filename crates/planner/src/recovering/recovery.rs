@@ -19,7 +19,7 @@ use crate::members::unmanaged::Approval;
 use crate::recovering::unusable_backups;
 use crate::values::backups::{Archive, BackupRef, RestoreSource};
 use crate::values::desired::{Desired, QuorumLossPolicy};
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::observed::{MemberPod, Observed};
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::question::{Question, Subject, resolve_command};
@@ -27,8 +27,8 @@ use crate::values::record::{Restore, RestoreCause, RestoreStage};
 
 /// Records a recovery, or says what it waits for. A recovery whose plan no longer works also starts over here. That is
 /// safe, because whatever it has deleted is in a backup.
-pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
-    let Inputs { desired, observed, .. } = inputs;
+pub(crate) fn begin(input: &Input, loss: &QuorumLoss) -> Plan {
+    let Input { desired, observed, .. } = input;
     let message = loss.message(desired);
     let wait =
         |why: String| Plan::wait(Phase::QuorumLost, Requeue::Later, format!("{message}; {why}"));
@@ -39,7 +39,7 @@ pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
     }
     match &observed.archive {
         Archive::NoPolicy => {
-            let question = unmanaged_question(inputs, loss).filter(|_| loss.survivors.is_empty());
+            let question = unmanaged_question(input, loss).filter(|_| loss.survivors.is_empty());
             return Plan { question, ..without_policy(desired, loss) };
         }
         Archive::Unknown(why) => {
@@ -55,11 +55,11 @@ pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
         None => !loss.unmanaged.are_left(),
     };
     if !can_begin {
-        let question = unmanaged_question(inputs, loss);
-        return Plan { question, ..wait(no_answer_message(inputs, loss)) };
+        let question = unmanaged_question(input, loss);
+        return Plan { question, ..wait(no_answer_message(input, loss)) };
     }
-    let Some((stage, how)) = first_stage(desired, observed, loss) else {
-        return without_backup(observed, &message);
+    let Some((stage, how)) = first_stage(input, loss) else {
+        return without_backup(input, &message);
     };
     if let Some(why) = why_stage_must_wait(observed, &stage) {
         return wait(why);
@@ -88,8 +88,8 @@ pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
 }
 
 /// Adds the question about unmanaged members to the waits before and after [`begin`], which has its own questions.
-pub(crate) fn with_question(inputs: Inputs<'_>, plan: Plan) -> Plan {
-    let Inputs { desired, observed, .. } = inputs;
+pub(crate) fn with_question(input: &Input, plan: Plan) -> Plan {
+    let Input { desired, observed, .. } = input;
     let restore = observed.record.restore.as_ref();
     let first = restore.map_or(NO_RESTORE, |restore| restore.first);
     let loss = QuorumLoss::of(desired, observed, first);
@@ -97,12 +97,12 @@ pub(crate) fn with_question(inputs: Inputs<'_>, plan: Plan) -> Plan {
         _ if plan.step.is_some() => None,
         // Only `begin` waits in this phase.
         (Phase::QuorumLost, _) => return plan,
-        (Phase::NoQuorum, _) if loss.knows_voters() => unmanaged_question(inputs, &loss),
+        (Phase::NoQuorum, _) if loss.knows_voters() => unmanaged_question(input, &loss),
         // The survivors are stored, and are deleted before the restored member is created.
         (Phase::Recovering, Some(RestoreStage::Restoring { .. }))
             if observed.pods.range(first..).all(|(_, pod)| pod.is_about_to_end()) =>
         {
-            unmanaged_question(inputs, &loss)
+            unmanaged_question(input, &loss)
         }
         _ => None,
     };
@@ -111,12 +111,12 @@ pub(crate) fn with_question(inputs: Inputs<'_>, plan: Plan) -> Plan {
 
 /// Asks whether the unmanaged members that are left are lost. The answer also names the managed voters that are gone,
 /// so that it approves the recovery too.
-fn unmanaged_question(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<Question> {
+fn unmanaged_question(input: &Input, loss: &QuorumLoss) -> Option<Question> {
     let problem = format!("no quorum answers; {}", loss.unmanaged.problem()?);
     let names = loss.unmanaged.names().join(", ");
     let of_survivors =
         loss.survivors.iter().filter_map(|survivor| Some(survivor.position?.revision));
-    let stored = inputs.observed.archive.newest(&refused_ids(inputs.observed));
+    let stored = input.observed.archive.newest(&refused_ids(&input.observed));
     let kept = match of_survivors.chain(stored.map(|backup| backup.revision)).max() {
         Some(revision) => {
             format!("the other members and the backups reach at least revision {revision}")
@@ -124,7 +124,7 @@ fn unmanaged_question(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<Question>
         None => "no other copy of the data is known now".to_owned(),
     };
     let given_up: Vec<_> =
-        gone_names(inputs.desired, loss).chain(loss.unmanaged.all_names()).collect();
+        gone_names(&input.desired, loss).chain(loss.unmanaged.all_names()).collect();
     Some(Question {
         subject: Subject::Recovery,
         problem,
@@ -161,22 +161,22 @@ fn lost_writes(loss: &QuorumLoss, stage: &RestoreStage) -> String {
 }
 
 /// The message while members may hold data, but none of them answers.
-fn no_answer_message(inputs: Inputs<'_>, loss: &QuorumLoss) -> String {
+fn no_answer_message(input: &Input, loss: &QuorumLoss) -> String {
     let unreachable: Vec<u32> = loss.unreachable().collect();
     format!(
         "newer data than any backup may still exist, so nothing is deleted or restored until {}",
-        describe_awaited_members(inputs, loss, &unreachable)
+        describe_awaited_members(input, loss, &unreachable)
     )
 }
 
 /// Completes a message that ends in "until": which members must report their revision, and what the user can do if they
 /// do not. Pods that are simply about to end get no advice.
 pub(crate) fn describe_awaited_members(
-    inputs: Inputs<'_>,
+    input: &Input,
     loss: &QuorumLoss,
     unreachable: &[u32],
 ) -> String {
-    let Inputs { desired, observed, now, .. } = inputs;
+    let &Input { ref desired, ref observed, now, .. } = input;
     let managed = (!unreachable.is_empty()).then(|| {
         let states = describe_members(desired, observed, unreachable.iter().copied());
         let managed = format!("these members report their revision: {states}");
@@ -204,11 +204,8 @@ fn is_ending_normally(observed: &Observed, number: u32, now: Timestamp) -> bool 
 
 /// Chooses how the recovery starts, and describes that for the status. `None` if there is neither a survivor nor a
 /// backup.
-fn first_stage(
-    desired: &Desired,
-    observed: &Observed,
-    loss: &QuorumLoss,
-) -> Option<(RestoreStage, String)> {
+fn first_stage(input: &Input, loss: &QuorumLoss) -> Option<(RestoreStage, String)> {
+    let Input { desired, observed, .. } = input;
     if let Some(survivor) = loss.with_most_data() {
         let how = format!(
             "the data of {} (up to revision {}) is backed up, and the cluster is restored from that backup",
@@ -220,7 +217,7 @@ fn first_stage(
     let (backup, which) = match observed.archive.newest(&refused_ids(observed)) {
         Some(newest) => (newest, "the newest backup"),
         None => (
-            original_backup(desired, observed)?,
+            original_backup(input)?,
             "the backup that it was created from (it has none of its own yet),",
         ),
     };
@@ -249,8 +246,8 @@ fn why_stage_must_wait(observed: &Observed, stage: &RestoreStage) -> Option<Stri
 /// The backup that this cluster got its data from, by `spec.restore`, a copy of a running etcd or a restore in place.
 /// `None` if the cluster has backups of its own. If these cannot be restored, only a person may decide to go back that
 /// far.
-fn original_backup<'a>(desired: &Desired, observed: &'a Observed) -> Option<&'a BackupRef> {
-    let RestoreSource::Found { backup } = &observed.source else { return None };
+fn original_backup(Input { desired, observed, source, .. }: &Input) -> Option<&BackupRef> {
+    let RestoreSource::Found { backup } = source else { return None };
     let has_none = observed.archive.backups().is_empty()
         && unusable_backups::newer_unusable(&observed.archive, None).count() == 0;
     // A refused backup is either one of its own or the original one, which must not be tried again.
@@ -261,12 +258,12 @@ fn original_backup<'a>(desired: &Desired, observed: &'a Observed) -> Option<&'a 
 
 /// Plans for a cluster without a survivor or a usable backup: waits if a backup may still turn up, and otherwise
 /// reports it as unrecoverable.
-fn without_backup(observed: &Observed, message: &str) -> Plan {
+fn without_backup(Input { observed, source, .. }: &Input, message: &str) -> Plan {
     let skipped = unusable_backups::skipped_message(&observed.archive, None);
     if let Some(why) = unusable_backups::why_must_wait(&observed.archive, None) {
         return Plan::wait(Phase::QuorumLost, Requeue::Later, format!("{message}; {why}"));
     }
-    match &observed.source {
+    match source {
         RestoreSource::Unresolved(why) => Plan::wait(
             Phase::QuorumLost,
             Requeue::Later,

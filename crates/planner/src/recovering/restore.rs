@@ -20,16 +20,16 @@ use crate::running::{return_on_volume, rollout};
 use crate::starting::create;
 use crate::values::backups::RestoreSource;
 use crate::values::desired::Desired;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::observed::{MemberPod, Members, Membership, Observed, PodRole, PodState};
 use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 use crate::values::record::{Restore, RestoreCause, RestoreStage};
 
 /// Records which backup a new cluster is restored from, or waits until the operator has found it. If the source is a
 /// running etcd, that may have to be frozen first.
-pub(crate) fn begin(observed: &Observed) -> Plan {
+pub(crate) fn begin(Input { observed, source, .. }: &Input) -> Plan {
     let wait = |phase, message| Plan::wait(phase, Requeue::Later, message);
-    let backup = match &observed.source {
+    let backup = match source {
         // Neither value names a backup to restore. `Before` only suggests an alternative to an already recorded one.
         RestoreSource::None | RestoreSource::Before(_) => {
             let message = "nothing is created until the backup to restore is found".to_owned();
@@ -66,24 +66,24 @@ pub(crate) fn begin(observed: &Observed) -> Plan {
 /// Continues a recorded restore. During a recovery, old members still restart on their volumes, and cancel it if they
 /// regain their quorum. A restore in place prevents that by hiding their volumes from this function. `spec.restore`
 /// creates a new cluster, which has no old members.
-pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore) -> Plan {
-    let Inputs { desired, observed, .. } = inputs;
+pub(crate) fn plan(input: &Input, restore: &Restore) -> Plan {
+    let Input { desired, observed, .. } = input;
     let is_recovery = restore.cause != RestoreCause::Manual;
     if is_recovery && quorum_is_back(observed, restore) {
         let why = "the quorum is back: cancelling the recovery and removing what it created";
         return Plan::act(Phase::Healing, Step::SaveRecord(RecordChange::RecoveryCancelled), why);
     }
-    if is_recovery && let Some(plan) = return_on_volume::without_quorum(inputs, restore.first) {
+    if is_recovery && let Some(plan) = return_on_volume::without_quorum(input, restore.first) {
         return plan;
     }
     match &restore.stage {
         RestoreStage::Saving { survivor, order } => {
             let saving = SurvivorOrder { survivor: *survivor, order: *order };
-            save_survivor::plan(inputs, restore, saving)
+            save_survivor::plan(input, restore, saving)
         }
         RestoreStage::Restoring { backup, saved } => {
             let saved = saved.as_ref();
-            let plan = RestoreContext { inputs, restore, backup, saved }.plan();
+            let plan = RestoreContext { input, restore, backup, saved }.plan();
             if is_no_longer_requested(desired, restore) { with_warning(plan) } else { plan }
         }
     }
@@ -116,11 +116,11 @@ impl<'a> RestoreContext<'a> {
     /// Takes the next step once the backup is recorded: checks that it is still the right one, deletes old pods,
     /// creates the first member, and waits until that answers.
     fn plan(self) -> Plan {
-        let inputs = self.inputs;
+        let input = self.input;
         let first_member = self.first_member();
         let phase = self.phase();
         // If pods fail because of the spec's pod template, this records it, so that new pods get the last good one.
-        let failed_template = || rollout::fail_template_without_quorum(inputs, phase);
+        let failed_template = || rollout::fail_template_without_quorum(input, phase);
         if let Some(plan) = failed_template()
             .or_else(|| self.follow_changed_spec())
             .or_else(|| self.switch_to_newer_backup())
@@ -143,13 +143,13 @@ impl<'a> RestoreContext<'a> {
         }
         // The restored data may have authentication enabled, so that the user must supply credentials.
         if let Some(plan) = authentication::wait_if_restored_member_refuses(
-            self.inputs.desired,
-            self.inputs.observed,
+            &self.input.desired,
+            &self.input.observed,
             number,
         ) {
             return plan;
         }
-        match create::why_cannot_start(self.inputs.desired, pod, inputs.now) {
+        match create::why_cannot_start(&self.input.desired, pod, input.now) {
             Some(why) => self.delete(number, why),
             None => self.wait(number, pod),
         }
@@ -159,11 +159,11 @@ impl<'a> RestoreContext<'a> {
     /// time, since no client has reached them. It is too late once the first member is marked: the cluster then counts
     /// as holding data (`Observed::has_served`), so the restore is finished with the recorded backup.
     fn follow_changed_spec(self) -> Option<Plan> {
-        let observed = self.inputs.observed;
+        let observed = &self.input.observed;
         // The operator reports `None` while the recorded backup is still the one that the spec asks for. `Before` means
         // the same, and also names the preceding backup.
         let is_same_backup =
-            matches!(observed.source, RestoreSource::None | RestoreSource::Before(_));
+            matches!(self.input.source, RestoreSource::None | RestoreSource::Before(_));
         let mut new_pods = observed.pods.range(self.restore.first..);
         let is_marked = new_pods.clone().any(|(_, pod)| pod.marked);
         let is_recovery = self.restore.cause != RestoreCause::Manual;
@@ -172,9 +172,9 @@ impl<'a> RestoreContext<'a> {
         }
         let Some((&number, _)) = new_pods.find(|(_, pod)| !pod.is_about_to_end()) else {
             // `begin` replaces the record once the other backup is found. Pods that are still ending then count as old.
-            return Some(begin(observed));
+            return Some(begin(self.input));
         };
-        let name = self.inputs.desired.cluster.member(number);
+        let name = self.input.desired.cluster.member(number);
         let why = format!("deleting pod {name}, because spec.restore now asks for another backup");
         Some(Plan::act(self.phase(), Step::DeletePod { number }, why))
     }
@@ -183,7 +183,7 @@ impl<'a> RestoreContext<'a> {
     /// or the same one and a later finish. With `saved` it never switches: the recorded backup then holds all data of
     /// the old members, or is the target of a restore in place.
     fn switch_to_newer_backup(self) -> Option<Plan> {
-        let archive = &self.inputs.observed.archive;
+        let archive = &self.input.observed.archive;
         let may_switch = self.restore.cause != RestoreCause::Manual && self.saved.is_none();
         let newest = archive.newest(&self.restore.refused)?;
         // Backups of different clusters cannot be compared, so the recorded one must be in this cluster's list
@@ -213,7 +213,7 @@ impl<'a> RestoreContext<'a> {
     fn first_member(self) -> Option<(u32, &'a MemberPod)> {
         let is_from_backup =
             |pod: &MemberPod| pod.role == PodRole::Restored(self.backup.id.clone());
-        let new_pods = self.inputs.observed.pods.range(self.restore.first..);
+        let new_pods = self.input.observed.pods.range(self.restore.first..);
         let candidates = new_pods.filter(|(_, pod)| !pod.is_about_to_end() && is_from_backup(pod));
         let rank = |number, pod: &MemberPod| {
             (pod.marked, self.restored_membership(number).is_some(), Reverse(number))
@@ -225,17 +225,17 @@ impl<'a> RestoreContext<'a> {
 
     /// The member list, if it comes from the restored member `number`: it has a new etcd cluster ID and no old member.
     fn restored_membership(self, number: u32) -> Option<&'a Members> {
-        let Membership::Known(members) = &self.inputs.observed.membership else { return None };
+        let Membership::Known(members) = &self.input.observed.membership else { return None };
         let numbers = members.numbers();
         let is_new = numbers.iter().all(|number| *number >= self.restore.first)
-            && self.inputs.observed.record.cluster_id != Some(members.cluster_id);
+            && self.input.observed.record.cluster_id != Some(members.cluster_id);
         (is_new && numbers.contains(&number)).then_some(members)
     }
 
     /// Marks the pod, and then records that the restore is finished, which lets clients reach it. In that order, no
     /// client can write to an unmarked member, whose guard would not notice a loss of the data.
     fn finish(self, number: u32, pod: &MemberPod, cluster_id: u64) -> Plan {
-        let name = self.inputs.desired.cluster.member(number);
+        let name = self.input.desired.cluster.member(number);
         if !pod.marked {
             let why = format!("member {name} has started");
             return Plan::act(self.phase(), Step::MarkHasData { number }, why);
@@ -248,19 +248,19 @@ impl<'a> RestoreContext<'a> {
     /// in a recovery. The phase `Failed` stays, which means that no member number is left.
     fn create(self) -> Plan {
         let backup = PodData::Backup(self.backup.clone());
-        let plan = create::create(self.inputs.desired, self.inputs.observed, backup);
+        let plan = create::create(&self.input.desired, &self.input.observed, backup);
         let phase = if plan.phase == Phase::Creating { self.phase() } else { plan.phase };
         Plan { phase, ..plan }
     }
 
     fn delete(self, number: u32, why: &str) -> Plan {
-        let name = self.inputs.desired.cluster.member(number);
+        let name = self.input.desired.cluster.member(number);
         let why = format!("deleting pod {name}, whose data is in the archive: {why}");
         Plan::act(self.phase(), Step::DeletePod { number }, why)
     }
 
     fn wait(self, number: u32, pod: &MemberPod) -> Plan {
-        let name = self.inputs.desired.cluster.member(number);
+        let name = self.input.desired.cluster.member(number);
         let backup = &self.backup.id;
         let state = create::describe_pod(pod);
         let message = format!("waiting for the first member {name} from backup {backup}: {state}");

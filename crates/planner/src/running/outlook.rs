@@ -1,25 +1,16 @@
 //! Tells the status what becomes of the members that are not healthy.
 
-use jiff::Timestamp;
-
 use crate::members::cluster_view::ClusterView;
-use crate::members::deadline::{Exception, Prospect};
 use crate::running::scale_up;
-use crate::values::circumstances::Circumstances;
-use crate::values::desired::Desired;
-use crate::values::inputs::Inputs;
-use crate::values::observed::{MemberPod, Observed, PodState};
+use crate::values::input::Input;
+use crate::values::observed::{MemberPod, PodState};
+use crate::values::prospect::{Exception, Prospect};
 
 /// The prospect of each member that is not healthy. If none of them explains a wait, also the exception that may still keep the
 /// cluster from its spec. Empty without a quorum.
-pub fn prospects(
-    desired: &Desired,
-    observed: &Observed,
-    circumstances: &Circumstances,
-    now: Timestamp,
-) -> Vec<Prospect> {
-    let Ok(members) = observed.trusted_membership() else { return Vec::new() };
-    let view = ClusterView::of(Inputs::new(desired, observed, circumstances, now), members);
+pub(crate) fn prospects(input: &Input) -> Vec<Prospect> {
+    let Ok(members) = input.observed.trusted_membership() else { return Vec::new() };
+    let view = ClusterView::of(input, members);
     let mut all: Vec<Prospect> = view.all().filter_map(|member| view.prospect(member)).collect();
     // The removal of a member that answers waits until the cluster has its full size.
     if all.iter().all(|prospect| *prospect == Prospect::Removed) {

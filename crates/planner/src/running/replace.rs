@@ -3,11 +3,11 @@
 //! Only managed members are replaced.
 
 use crate::members::cluster_view::{ClusterView, differs_from_new_pods};
-use crate::members::deadline::Prospect;
 use crate::running::scale_up;
 use crate::values::node::NodeState;
 use crate::values::observed::{MemberPod, PodRole, PodState};
 use crate::values::plan::{PlannedStep, Step};
+use crate::values::prospect::Prospect;
 
 const OUTDATED: &str = "it was created from an earlier spec";
 

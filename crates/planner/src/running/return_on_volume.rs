@@ -6,13 +6,13 @@
 use std::collections::BTreeSet;
 
 use crate::members::cluster_view::ClusterView;
-use crate::members::deadline::Prospect;
 use crate::members::health::{MemberHealth, ReturnStep, return_step};
 use crate::running::succession;
 use crate::values::desired::Desired;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::observed::{Member, MemberVolume, Observed, PodState};
 use crate::values::plan::{Phase, Plan, PlannedStep, PodData, Step};
+use crate::values::prospect::Prospect;
 
 /// Lets one member return while a quorum answers. A learner whose deadline has passed is left to be removed.
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
@@ -34,8 +34,8 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
 
 /// Lets one member return while no quorum answers, using the membership that the status records. Members from
 /// `first_restored` on were created by a running restore, and are left to it.
-pub(crate) fn without_quorum(inputs: Inputs<'_>, first_restored: u32) -> Option<Plan> {
-    let Inputs { desired, observed, now, .. } = inputs;
+pub(crate) fn without_quorum(input: &Input, first_restored: u32) -> Option<Plan> {
+    let &Input { ref desired, ref observed, now, .. } = input;
     let record = &observed.record;
     let mut volumes = observed
         .volumes

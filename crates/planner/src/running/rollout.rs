@@ -29,7 +29,7 @@ use crate::members::health::MemberHealth;
 use crate::members::revisions::{has_other_image, is_changing, needs_change, revision};
 use crate::running::rollout::target::{Target, target};
 use crate::values::desired::Desired;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::observed::Member;
 use crate::values::plan::{Decision, Phase, PlannedStep, RecordChange, Step};
 use crate::values::revision::{Image, MemberRevision, Rollout, TEMPLATE_CHANGE};
@@ -193,7 +193,7 @@ pub(crate) fn go_first(view: &ClusterView<'_>) -> Option<PlannedStep> {
 }
 
 /// The spec, with the size at which a rollout holds the cluster.
-pub(crate) fn at_held_size(Inputs { desired, observed, .. }: Inputs<'_>) -> Desired {
+pub(crate) fn at_held_size(Input { desired, observed, .. }: &Input) -> Desired {
     let rollout = observed.record.rollout.as_ref().filter(|rollout| rollout.stopped.is_none());
     let held = rollout.and_then(|rollout| rollout.size).unwrap_or(usize::MAX);
     Desired { size: desired.size.min(held), ..desired.clone() }

@@ -18,7 +18,6 @@
 //! The crate defines the [terms](crate#terms).
 
 use crate::members::cluster_view::ClusterView;
-use crate::members::deadline::{Exception, Prospect};
 use crate::members::descriptions::{last_attempt, list};
 use crate::members::health::MemberHealth;
 use crate::members::revisions::revision;
@@ -29,17 +28,18 @@ use crate::running::{
 };
 use crate::starting::adoption;
 use crate::values::commands::etcdctl_command;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::node::UNUSUAL_WAIT;
 use crate::values::observed::{Member, Members, PodState, quorum};
 use crate::values::plan::{Decision, Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
+use crate::values::prospect::{Exception, Prospect};
 use crate::values::question::resolve_command;
 
 /// Returns the step of the first rule that has one. Without any, the message lists what the members and the rules wait
 /// for.
-pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
-    let (desired, observed) = (&rollout::at_held_size(inputs), inputs.observed);
-    let view = ClusterView::of(Inputs { desired, ..inputs }, members);
+pub(crate) fn plan(input: &Input, members: &Members) -> Plan {
+    let (desired, observed) = (&rollout::at_held_size(input), &input.observed);
+    let view = ClusterView { desired, ..ClusterView::of(input, members) };
     let phase = phase(&view);
     let is_healthy = phase == Phase::Running && !maintenance::is_running(&view);
     // Correct the phase for the status: a member that is being defragmented is no reason for `Healing`, and a rollout
@@ -172,7 +172,7 @@ fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
     if waits.is_empty() && phase == Phase::Running {
         let all = if size == 1 { "the only member is" } else { &format!("all {size} members are") };
         // Warns if members share a node.
-        let sharing = view.observed.sharing.message.iter().map(|message| format!("; {message}"));
+        let sharing = view.input.sharing.message.iter().map(|message| format!("; {message}"));
         let message = format!("{all} healthy{}", sharing.collect::<String>());
         // `AtRest` reconciles again in minutes, `Later` in seconds, and `Soon` in less than a second.
         return Plan::wait(phase, Requeue::AtRest, message);

@@ -9,13 +9,13 @@
 
 use std::collections::BTreeSet;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use crate::members::cluster_view::{ClusterView, has_volume, is_leaving};
 use crate::members::revisions::has_caught_up;
 use crate::running::{rollout, spread};
-use crate::values::desired::Desired;
-use crate::values::observed::{Member, Observed, quorum};
+use crate::values::input::Input;
+use crate::values::observed::{Member, quorum};
 use crate::values::plan::{PlannedStep, Step};
 use crate::values::record::RestoreStage;
 
@@ -138,7 +138,8 @@ fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a
 /// In a recovery, survivors stay until their data is stored. The restored member (from `restore.first` on) always
 /// stays, because the new cluster starts from it. A hibernation keeps none once the data is safe and it is `ending` the
 /// members. If the cluster is to resume, the usual rules apply again.
-pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp) -> BTreeSet<u32> {
+pub(crate) fn must_keep_running(input: &Input) -> BTreeSet<u32> {
+    let (desired, observed) = (input.in_place.desired(&input.desired), &input.observed);
     // The operator never reports a pod as both. If another caller does, it is about to end, as in `is_leaving`.
     let pods = observed.pods.iter().filter(|(_, pod)| pod.shutting_down && !pod.is_about_to_end());
     let leaving = pods.map(|(number, _)| *number);
@@ -159,7 +160,7 @@ pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp)
     let Ok(members) = observed.trusted_membership() else {
         return leaving.filter(|number| !is_on_volume(number)).collect();
     };
-    let view = ClusterView::new(desired, observed, members, now);
+    let view = ClusterView::of(input, members);
     let mut next = leaving_voters(&view, DataLocation::Volume)
         .into_iter()
         .find(|member| may_stop(&view, member));

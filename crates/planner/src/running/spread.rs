@@ -57,7 +57,7 @@ pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedSt
 /// The member that moves. It moves only at full size, while all voters are healthy and no rollout is under way.
 /// A move is optional and disturbs a member, so it must not add to another disturbance.
 fn moving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
-    let number = view.observed.sharing.moves?;
+    let number = view.input.sharing.moves?;
     // An old member of an adopted etcd is `Unmanaged`, never `Healthy`, so nothing moves while one votes.
     let is_healthy = |member: &Member| view.health(member) == MemberHealth::Healthy;
     let is_full_and_healthy =

@@ -6,11 +6,11 @@
 use jiff::SignedDuration;
 
 use crate::members::cluster_view::{ClusterView, has_volume};
-use crate::members::deadline::{Exception, Prospect};
 use crate::running::scale_up;
 use crate::values::healing::InTheWay;
 use crate::values::observed::Member;
 use crate::values::plan::{PlannedStep, Step};
+use crate::values::prospect::{Exception, Prospect};
 use crate::values::question::{Question, Subject};
 
 /// A voter whose successor needs its node has no pod for this long. If that has not helped,

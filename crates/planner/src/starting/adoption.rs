@@ -10,7 +10,8 @@ use jiff::SignedDuration;
 use crate::members::cluster_view::ClusterView;
 use crate::members::revisions::has_caught_up;
 use crate::values::desired::OldMembers;
-use crate::values::observed::{Member, MemberPod, Observed, PodState, quorum};
+use crate::values::input::Input;
+use crate::values::observed::{Member, MemberPod, PodState, quorum};
 use crate::values::plan::{Decision, Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::question::resolve_command;
 
@@ -20,8 +21,8 @@ const STARTS_WITHIN: SignedDuration = SignedDuration::from_secs(20);
 
 /// Records the running etcd cluster as this Cluster's, or waits until it answers. Nothing in that etcd is changed
 /// earlier.
-pub(crate) fn begin(observed: &Observed) -> Plan {
-    match &observed.running {
+pub(crate) fn begin(input: &Input) -> Plan {
+    match &input.running {
         None => {
             let message =
                 "waiting for the running etcd cluster to answer before anything is created";

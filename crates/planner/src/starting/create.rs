@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::members::health::{AUTH_REQUIRED, FAILED_POD_DELAY};
 use crate::values::desired::Desired;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::node::NodeState;
 use crate::values::observed::{MemberPod, MemberVolume, Members, Observed, PodRole, PodState};
 use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
@@ -18,8 +18,8 @@ const HANGS_AFTER: SignedDuration = SignedDuration::from_secs(15);
 
 /// Creates, deletes or waits for the first member while none answers. It deletes without checking for data, because a
 /// cluster with a marked pod or volume counts as having served, and does not get here.
-pub(crate) fn plan(inputs: Inputs<'_>) -> Plan {
-    let Inputs { desired, observed, now, .. } = inputs;
+pub(crate) fn plan(input: &Input) -> Plan {
+    let &Input { ref desired, ref observed, now, .. } = input;
     let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.is_about_to_end());
     let Some((&number, pod)) = alive.next() else {
         return delete_unused_volume(desired, observed)

@@ -19,7 +19,7 @@ mod waking;
 
 use crate::members::cluster_view::ClusterView;
 use crate::values::desired::Desired;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, Step};
 
@@ -33,16 +33,12 @@ use waking::wake;
 
 /// Plans the next step into or out of a hibernation. `keep_running` makes the ordinary plan, which applies whenever the
 /// hibernation has nothing to do or cannot begin.
-pub(crate) fn plan(
-    inputs: Inputs<'_>,
-    purpose: Purpose,
-    keep_running: impl FnOnce() -> Plan,
-) -> Plan {
+pub(crate) fn plan(input: &Input, purpose: Purpose, keep_running: impl FnOnce() -> Plan) -> Plan {
     // `preflight` has the known obstacles to bringing the cluster back, such as a pod that Kubernetes would refuse.
-    let Inputs { desired, observed, preflight, now, .. } = inputs;
+    let Input { desired, observed, preflight, .. } = input;
     // This is `None` without a quorum, and also if the answer may come from another etcd cluster.
     let members = observed.trusted_membership().ok();
-    let view = members.map(|members| ClusterView::new(desired, observed, members, now));
+    let view = members.map(|members| ClusterView::of(input, members));
     // `view` exists only with a quorum. `Ok(None)` leaves the cluster to the ordinary plan, and `Err` says why the
     // hibernation cannot begin.
     let planned = match (&observed.record.hibernation, &view) {
@@ -56,10 +52,10 @@ pub(crate) fn plan(
             Ok(Some(Plan::act(Phase::Scaling, Step::SetFrozen(false), why)))
         }
         (Some(hibernation), _) if !desired.hibernated => {
-            Ok(wake(inputs, hibernation, purpose, view.as_ref()))
+            Ok(wake(input, hibernation, purpose, view.as_ref()))
         }
         (Some(hibernation), _) if hibernation.ending => {
-            Ok(Some(stop_members(inputs, hibernation, purpose, view.as_ref())))
+            Ok(Some(stop_members(input, hibernation, purpose, view.as_ref())))
         }
         (Some(hibernation), Some(view)) => Ok(Some(save(view, hibernation, purpose, preflight))),
         // Unlike `record.served`, `has_served` also counts other signs of data, such as backups. So a cluster that has

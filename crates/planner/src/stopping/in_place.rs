@@ -16,7 +16,7 @@ use crate::starting::create;
 use crate::stopping::hibernation::{self, Purpose};
 use crate::stopping::kept_volumes;
 use crate::values::backups::{Archive, BackupRef, OrderState};
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::node::NodeState;
 use crate::values::observed::{Observed, PodRole, PodState};
 use crate::values::plan::{Phase, Plan, RecordChange, Step};
@@ -72,12 +72,12 @@ impl<'a> Stage<'a> {
 
 /// Records the requested restore. Until that is possible, the cluster follows the plan that it has `without_request`.
 /// If that plan has no step, its message also says why the request waits.
-pub(crate) fn begin(inputs: Inputs<'_>, requested: &InPlaceRestore, without_request: Plan) -> Plan {
-    let preflight = inputs.preflight;
+pub(crate) fn begin(input: &Input, requested: &InPlaceRestore, without_request: Plan) -> Plan {
+    let preflight = &input.preflight;
     // A `preflight.failure`, such as a webhook that is down, may pass, so the request waits. A `preflight.refusal` is
     // final, so the restore is recorded, and `why_give_up` ends it before it changes anything. Once the restore is
     // recorded, a failure ends it like a refusal.
-    match obstacle(inputs).or_else(|| preflight.failure.clone()) {
+    match obstacle(input).or_else(|| preflight.failure.clone()) {
         None => save_record(Some(requested.clone()), "recording the request to restore in place"),
         Some(_) if without_request.step.is_some() => without_request,
         Some(why) => Plan {
@@ -88,8 +88,8 @@ pub(crate) fn begin(inputs: Inputs<'_>, requested: &InPlaceRestore, without_requ
 }
 
 /// Why the restore cannot begin yet.
-fn obstacle(inputs: Inputs<'_>) -> Option<String> {
-    let Inputs { desired, observed, now, .. } = inputs;
+fn obstacle(input: &Input) -> Option<String> {
+    let Input { desired, observed, .. } = input;
     let record = &observed.record;
     if desired.hibernated || record.hibernation.is_some() {
         return Some("the cluster hibernates".into());
@@ -110,16 +110,16 @@ fn obstacle(inputs: Inputs<'_>) -> Option<String> {
         Archive::Unknown(why) => Some(format!("the backup sidecar does not answer: {why}")),
         Archive::Known { .. } => {
             // An adoption, a member that was added by hand or an unfinished rollout prevents stopping all members.
-            hibernation::obstacle(&ClusterView::new(desired, observed, members, now))
-                .or_else(|| unstoppable_member(inputs))
+            hibernation::obstacle(&ClusterView::of(input, members))
+                .or_else(|| unstoppable_member(input))
         }
     }
 }
 
 /// Names a member that cannot be stopped because its node is not ready. The cluster would be down until that node
 /// returns.
-fn unstoppable_member(inputs: Inputs<'_>) -> Option<String> {
-    let Inputs { desired, observed, now, .. } = inputs;
+fn unstoppable_member(input: &Input) -> Option<String> {
+    let &Input { ref desired, ref observed, now, .. } = input;
     // The recorded members count too, because an etcd may still run on such a node after its pod was deleted.
     let pods = observed.pods.iter().map(|(number, pod)| (number, &pod.node));
     let mut all =
@@ -133,18 +133,18 @@ fn unstoppable_member(inputs: Inputs<'_>) -> Option<String> {
     ))
 }
 
-/// Continues the `recorded` restore. `inputs.desired` must come from [`crate::InPlace::desired`], which asks for a
+/// Continues the `recorded` restore. `input.desired` must come from [`crate::InPlace::desired`], which asks for a
 /// hibernation until the restore is given up. `keep_running` makes the ordinary plan.
 pub(crate) fn plan(
-    inputs: Inputs<'_>,
+    input: &Input,
     recorded: &InPlaceRestore,
     keep_running: impl FnOnce() -> Plan,
 ) -> Plan {
-    let Inputs { desired, observed, .. } = inputs;
+    let Input { desired, observed, .. } = input;
     let target = &recorded.target;
     let stage = Stage::of(&observed.record, target);
     let is_given_up = recorded.failure.is_some();
-    if !is_given_up && let Some(why) = why_give_up(inputs, recorded, stage) {
+    if !is_given_up && let Some(why) = why_give_up(input, recorded, stage) {
         return give_up(recorded, why);
     }
     // `go_back` takes one step back to the old volumes. It has none once that is done, or if too few are left.
@@ -153,7 +153,7 @@ pub(crate) fn plan(
     }
     // Once the restore is given up, `desired` asks for members again, even with `spec.hibernated`. This then ends the
     // hibernation and never reports `Hibernated`, so the target is not restored.
-    let plan_hibernation = || hibernation::plan(inputs, Purpose::Restore, keep_running);
+    let plan_hibernation = || hibernation::plan(input, Purpose::Restore, keep_running);
     match stage {
         Stage::Running if is_given_up => {
             save_record(None, "recording that the restore in place has changed nothing")
@@ -177,9 +177,9 @@ pub(crate) fn plan(
         }
         Stage::RestoringTarget { restore, saved } | Stage::RestoringOther { restore, saved } => {
             // Continue `restore`. The old volumes stay, unless a quota needs the room.
-            kept_volumes::restore_beside(inputs, restore, saved)
+            kept_volumes::restore_beside(input, restore, saved)
         }
-        Stage::Recovering { restore } => restore::plan(inputs, restore),
+        Stage::Recovering { restore } => restore::plan(input, restore),
     }
 }
 
@@ -190,13 +190,13 @@ pub(crate) fn give_up(recorded: &InPlaceRestore, why: String) -> Plan {
 }
 
 /// Why the restore is given up now.
-fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore, stage: Stage<'_>) -> Option<String> {
-    let Inputs { observed, in_place, preflight, now, .. } = inputs;
+fn why_give_up(input: &Input, recorded: &InPlaceRestore, stage: Stage<'_>) -> Option<String> {
+    let &Input { ref observed, ref in_place, ref preflight, now, .. } = input;
     if in_place.requested.as_ref().is_none_or(|requested| requested.id != recorded.id) {
         return Some("its EtcdRestore was deleted".into());
     }
     match stage {
-        Stage::Running | Stage::Saving => unstoppable_member(inputs)
+        Stage::Running | Stage::Saving => unstoppable_member(input)
             .or_else(|| preflight.why_no_new_member())
             .or_else(|| why_saving_failed(observed, now.duration_since(recorded.began))),
         // No member is stopped while Kubernetes would refuse its replacement.
@@ -207,7 +207,7 @@ fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore, stage: Stage<'_>) 
         Stage::Stopping { .. } => None,
         Stage::RestoringTarget { restore, .. } => {
             let why = in_place.failing.clone().or_else(|| why_no_first_member(observed, preflight));
-            why.or_else(|| why_target_failed(inputs, restore, recorded))
+            why.or_else(|| why_target_failed(input, restore, recorded))
         }
         // The way back to `saved` begins only after giving up, and this function is not called then. So only a recovery
         // can be restoring other data.
@@ -244,11 +244,11 @@ fn why_saving_failed(observed: &Observed, waited: SignedDuration) -> Option<Stri
 
 /// Why the first member will never serve the target.
 fn why_target_failed(
-    inputs: Inputs<'_>,
+    input: &Input,
     restore: &Restore,
     recorded: &InPlaceRestore,
 ) -> Option<String> {
-    let Inputs { desired, observed, now, .. } = inputs;
+    let &Input { ref desired, ref observed, now, .. } = input;
     let role = PodRole::Restored(recorded.target.id.clone());
     let mut new_pods = observed.pods.range(restore.first..).filter(|(_, pod)| pod.role == role);
     new_pods.find_map(|(number, pod)| match &pod.state {

@@ -12,7 +12,7 @@ use crate::members::cluster_view::has_volume;
 use crate::recovering::restore;
 use crate::values::backups::BackupRef;
 use crate::values::desired::Desired;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::observed::{Observed, quorum};
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::record::{Hibernation, Restore};
@@ -29,12 +29,12 @@ pub(crate) fn are_quorum(observed: &Observed) -> bool {
 
 /// Continues the restore while the old volumes stay, and deletes one if the new member's PVC exceeds a quota. The
 /// backup `saved` holds all of their data.
-pub(crate) fn restore_beside(inputs: Inputs<'_>, restore: &Restore, saved: &BackupRef) -> Plan {
-    let Inputs { desired, observed, preflight, now, .. } = inputs;
+pub(crate) fn restore_beside(input: &Input, restore: &Restore, saved: &BackupRef) -> Plan {
+    let &Input { ref desired, ref observed, ref preflight, now, .. } = input;
     // Hide the old volumes from the rules of the restore, which would restart the old members on them.
-    let mut without_old_volumes = observed.clone();
-    without_old_volumes.volumes.retain(|number, _| *number >= restore.first);
-    let plan = restore::plan(Inputs { observed: &without_old_volumes, ..inputs }, restore);
+    let mut without_old_volumes = input.clone();
+    without_old_volumes.observed.volumes.retain(|number, _| *number >= restore.first);
+    let plan = restore::plan(&without_old_volumes, restore);
     let creates = plan.step.as_ref().is_some_and(Step::creates_member);
     let Some(since) = preflight.no_room_since.filter(|_| creates) else { return plan };
     let has_created_nothing = observed.next_number() == Some(restore.first);

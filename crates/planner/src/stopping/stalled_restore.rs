@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::members::cluster_view::ClusterView;
 use crate::stopping::hibernation::has_staying_quorum;
 use crate::values::backups::{Archive, BackupRef};
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::observed::Observed;
 use crate::values::record::InPlaceRestore;
 
@@ -18,8 +18,8 @@ const SIDECAR_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
 
 /// Returns why the `recorded` restore must be given up now, or `None` if it may go on.
-pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Option<String> {
-    let Inputs { desired, observed, certificates, now, .. } = inputs;
+pub(crate) fn why_give_up(input: &Input, recorded: &InPlaceRestore) -> Option<String> {
+    let &Input { ref observed, ref certificates, now, .. } = input;
     // It was given up already, or has reached the stage at which a backup is restored.
     if recorded.failure.is_some() || observed.record.restore.is_some() {
         return None;
@@ -32,7 +32,7 @@ pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Opti
     // Members are stopped only after `saved` is recorded. Once the healthy voters that are not shutting down are no
     // quorum, the restore goes on, because giving up would not let clients write: returning to the old data needs
     // usable certificates and a working sidecar, just as the restore does.
-    if saved.is_some() && !has_staying_quorum(&ClusterView::new(desired, observed, members, now)) {
+    if saved.is_some() && !has_staying_quorum(&ClusterView::of(input, members)) {
         return None;
     }
     // `certificates` is set only if some cannot be used. The restored member would then not start, or the operator

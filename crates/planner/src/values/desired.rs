@@ -11,7 +11,7 @@ use crate::values::revision::Image;
 pub const APPROVAL: &str = "etcd.coreos.com/recover";
 
 /// The part of the spec on which decisions depend.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Desired {
     /// Name and namespace of the cluster, for messages.
     pub cluster: ClusterName,

@@ -24,17 +24,6 @@ pub struct Healing {
     pub moves_by_replacement: bool,
 }
 
-/// For rules that replace no member.
-pub(crate) static NO_OUTAGE: Healing = Healing {
-    outages: BTreeMap::new(),
-    failed_joins: BTreeSet::new(),
-    foreign_data: BTreeSet::new(),
-    in_the_way: BTreeMap::new(),
-    without_node: BTreeSet::new(),
-    volume_given_up: None,
-    moves_by_replacement: false,
-};
-
 /// What the [`crate::Clock`] shows for a member that is down. Each time is the present minus the time counted, so it
 /// moves only while the clock stands still.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

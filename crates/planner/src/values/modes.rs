@@ -34,10 +34,6 @@ pub struct Modes {
     pub wanted_storage: Option<Storage>,
 }
 
-/// Modes that ask for no change, for rules that do not deal with storage or TLS.
-pub(crate) static UNCHANGED: Modes =
-    Modes { members: BTreeMap::new(), wanted_tls: None, wanted_storage: None };
-
 impl Modes {
     /// Whether this member must move to other storage.
     pub fn has_other_storage(&self, number: u32) -> bool {

@@ -22,7 +22,7 @@ impl UrlScheme {
 }
 
 /// A cluster's name and namespace, from which all names of its members follow.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ClusterName {
     /// The namespace.
     pub namespace: String,

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use crate::values::backups::{Archive, DataPosition, ReadBack, RestoreSource};
+use crate::values::backups::{Archive, DataPosition};
 use crate::values::databases::DatabaseState;
 use crate::values::node::NodeState;
-use crate::values::record::{Record, RunningCluster};
+use crate::values::record::Record;
 use crate::values::revision::{MemberRevision, PodRefusal, Refusal};
 
-/// Everything observed that a decision depends on. The default describes a Cluster that was just created. The operator
+/// What Kubernetes, etcd and the backup sidecar show. The default describes a Cluster that was just created. The operator
 /// must fill every field, because an empty one means that the thing does not exist.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observed {
@@ -32,12 +32,6 @@ pub struct Observed {
     pub has_traces: bool,
     /// The backups, as the sidecar lists them.
     pub archive: Archive,
-    /// What could be restored in place of a survivor that cannot be backed up.
-    pub read_back: Option<ReadBack>,
-    /// The backup from which a new cluster gets its data.
-    pub source: RestoreSource,
-    /// The running etcd cluster that a new Cluster takes over, or why it cannot. None if it was not asked for.
-    pub running: Option<Result<RunningCluster, String>>,
     /// The image and pod template of each member, by number.
     pub revisions: BTreeMap<u32, MemberRevision>,
     /// The members' databases.
@@ -46,10 +40,6 @@ pub struct Observed {
     pub pod_refusal: Option<PodRefusal>,
     /// Why, and since when, the API server refuses the pod that pulls the new image. It stays set during the retries.
     pub pull_refusal: Option<Refusal>,
-    /// Since when the next new member has lacked room that a member's pod would free with the spec's template.
-    pub kept_out_since: Option<Timestamp>,
-    /// Members that share a node.
-    pub sharing: Sharing,
 }
 
 /// Members that share a node.

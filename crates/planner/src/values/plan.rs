@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::values::backups::BackupRef;
 use crate::values::databases::Alarm;
+use crate::values::prospect::Prospect;
 use crate::values::question::Question;
 use crate::values::record::{FailedTemplate, Hibernation, InPlaceRestore, Restore, RunningCluster};
 use crate::values::revision::{Image, Rollout};
@@ -22,33 +23,32 @@ pub struct Plan {
     pub image_to_pull: Option<ImageToPull>,
     /// What a person must decide before the operator can go on.
     pub question: Option<Question>,
+    /// What becomes of the members that are not healthy. Empty without a quorum.
+    pub prospects: Vec<Prospect>,
+    /// The leaving members that their `preStop` hook must keep running for now.
+    pub must_stay: BTreeSet<u32>,
     /// When to reconcile again without an event.
     pub requeue: Requeue,
 }
 
 impl Plan {
     /// Changes nothing.
-    pub(crate) fn wait(phase: Phase, requeue: Requeue, message: impl Into<String>) -> Self {
+    pub fn wait(phase: Phase, requeue: Requeue, message: impl Into<String>) -> Self {
         Self {
             phase,
             message: message.into(),
             step: None,
             image_to_pull: None,
             question: None,
+            prospects: Vec::new(),
+            must_stay: BTreeSet::new(),
             requeue,
         }
     }
 
     /// Makes one change and reconciles again at once.
     pub(crate) fn act(phase: Phase, step: Step, message: impl Into<String>) -> Self {
-        Self {
-            phase,
-            message: message.into(),
-            step: Some(step),
-            image_to_pull: None,
-            question: None,
-            requeue: Requeue::Soon,
-        }
+        Self { step: Some(step), ..Self::wait(phase, Requeue::Soon, message) }
     }
 }
 

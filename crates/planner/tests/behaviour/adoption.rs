@@ -78,14 +78,14 @@ fn led_by(mut cluster: Cluster, leader: u64) -> Cluster {
 fn nothing_starts_before_the_running_cluster_is_recorded() {
     let mut cluster = adopting();
     assert_eq!(cluster.step(), None);
-    cluster.observed.running = Some(Ok(running()));
+    cluster.running = Some(Ok(running()));
     assert_eq!(cluster.step(), Some(Step::SaveRecord(RecordChange::Adoption(running()))));
 }
 
 #[test]
 fn a_running_cluster_that_does_not_fit_is_left_alone_and_the_status_says_why() {
     let mut cluster = adopting();
-    cluster.observed.running = Some(Err("etcd-2 runs 3.4.27".into()));
+    cluster.running = Some(Err("etcd-2 runs 3.4.27".into()));
     assert!(cluster.waits().contains("etcd-2 runs 3.4.27"));
     assert_eq!(cluster.phase(), Phase::Failed);
 }

@@ -1,7 +1,7 @@
 //! Advice to delete, taint or restart something comes only when the wait is unusual, and once for all members.
 
 use jiff::Timestamp;
-use planner::{Circumstances, InPlaceRestore, MemberVolume, NodeState, PodState, UNUSUAL_WAIT};
+use planner::{InPlaceRestore, MemberVolume, NodeState, PodState, UNUSUAL_WAIT};
 
 use crate::archive::{backup, three_without};
 use crate::builder::{CLUSTER_ID, Cluster, FIRST, ago, cluster, now};
@@ -48,12 +48,11 @@ fn a_recovery_gives_the_last_member_time_to_end() {
 #[test]
 fn a_restore_in_place_gives_its_members_time_to_stop() {
     let it = InPlaceRestore::new("r".into(), backup("b-target", 100, 60), now());
-    let mut circumstances = Circumstances::default();
-    circumstances.in_place.requested = Some(it.clone());
-    circumstances.in_place.recorded = Some(it);
     let stopping = |since| {
-        let Cluster { desired, observed, .. } = missed(ending(), &ALL, since);
-        planner::plan(&desired, &observed, &circumstances, now()).message
+        let mut cluster = missed(ending(), &ALL, since);
+        (cluster.in_place.requested, cluster.in_place.recorded) =
+            (Some(it.clone()), Some(it.clone()));
+        cluster.plan().message
     };
     let message = stopping(now());
     assert!(message.ends_with("orders-0004, orders-0005 and orders-0006 to stop"), "{message}");

@@ -125,7 +125,7 @@ impl Cluster {
     /// The data of the new cluster comes from a backup.
     pub(crate) fn from(mut self, source: RestoreSource) -> Self {
         self.desired.from_backup = true;
-        self.observed.source = source;
+        self.source = source;
         self
     }
 

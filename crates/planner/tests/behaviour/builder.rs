@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use jiff::{SignedDuration, Timestamp};
 use planner::names::ClusterName;
 use planner::{
-    AutoCompaction, Circumstances, Desired, Healing, Member, MemberPod, Members, Membership,
-    NodeState, Observed, Phase, Plan, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember,
-    Step,
+    AutoCompaction, Desired, Input, Member, MemberPod, Members, Membership, NodeState, Phase, Plan,
+    PodRole, PodState, QuorumLossPolicy, Record, RecordedMember, Step,
 };
 
 pub(crate) const REPLACE_AFTER: SignedDuration = SignedDuration::from_mins(7);
@@ -74,7 +73,7 @@ pub(crate) fn cluster(members: u32) -> Cluster {
 /// A new cluster for which nothing was done yet.
 pub(crate) fn unserved() -> Cluster {
     let name = ClusterName { namespace: "prod".into(), name: "orders".into() };
-    Cluster {
+    Cluster(Box::new(Input {
         desired: Desired {
             cluster: name,
             size: 3,
@@ -90,26 +89,32 @@ pub(crate) fn unserved() -> Cluster {
             template: String::new(),
             client_secret: None,
         },
-        observed: Observed::default(),
-        healing: Healing::default(),
-    }
+        now: now(),
+        ..Input::default()
+    }))
 }
 
 /// The input of a decision.
 #[derive(Clone, Debug)]
-pub(crate) struct Cluster {
-    pub(crate) desired: Desired,
-    pub(crate) observed: Observed,
-    pub(crate) healing: Healing,
+pub(crate) struct Cluster(pub(crate) Box<Input>);
+
+impl std::ops::Deref for Cluster {
+    type Target = planner::Input;
+
+    fn deref(&self) -> &planner::Input {
+        &self.0
+    }
+}
+
+impl std::ops::DerefMut for Cluster {
+    fn deref_mut(&mut self) -> &mut planner::Input {
+        &mut self.0
+    }
 }
 
 impl Cluster {
-    pub(crate) fn circumstances(&self) -> Circumstances {
-        Circumstances { healing: self.healing.clone(), ..Circumstances::default() }
-    }
-
     pub(crate) fn plan(&self) -> Plan {
-        let plan = planner::plan(&self.desired, &self.observed, &self.circumstances(), now());
+        let plan = planner::plan(self);
         assert!(!plan.message.is_empty());
         plan
     }

@@ -12,7 +12,13 @@ fn after(states: &[(Cluster, i64)]) -> Option<Downtime> {
     for (cluster, seconds) in states {
         let scheduled = cluster.observed.pods.keys().copied().collect();
         for _ in 0..=seconds / 10 {
-            clock.advance(&cluster.observed, &scheduled, cluster.desired.paused, time);
+            clock.advance(
+                &cluster.observed,
+                &scheduled,
+                cluster.sharing.moves,
+                cluster.desired.paused,
+                time,
+            );
             time += SignedDuration::from_secs(10);
         }
     }
@@ -52,9 +58,9 @@ fn only_ten_healthy_minutes_reset_it() {
 
 #[test]
 fn most_of_a_long_gap_between_two_readings_does_not_count() {
-    let (mut clock, down) = (Clock::default(), crashing().observed);
+    let (mut clock, down) = (Clock::default(), crashing().0.observed);
     for hours in [0, 1, -5] {
-        clock.advance(&down, &[].into(), false, now() + SignedDuration::from_hours(hours));
+        clock.advance(&down, &[].into(), None, false, now() + SignedDuration::from_hours(hours));
     }
     assert_eq!(clock.downtimes()[&THIRD].total, SignedDuration::from_mins(1));
 }

@@ -2,11 +2,11 @@
 
 use jiff::SignedDuration;
 use planner::{
-    Circumstances, Hibernation, InPlace, MemberVolume, OrderState, Plan, PodData, PodState,
-    Preflight, RecordChange, Step,
+    Hibernation, InPlace, MemberVolume, OrderState, Plan, PodData, PodState, Preflight,
+    RecordChange, Step,
 };
 
-use crate::builder::{Cluster, FIRST, ago, now};
+use crate::builder::{Cluster, FIRST, ago};
 use crate::hibernation::{ALL, ending, in_pods, last};
 use crate::in_place::{failure, restoring, running, target};
 
@@ -32,10 +32,10 @@ fn no_room(seconds: i64) -> Preflight {
 }
 
 fn plan(cluster: &Cluster, in_place: InPlace, preflight: Preflight) -> Plan {
-    let mut desired = cluster.desired.clone();
-    desired.hibernated &= in_place == InPlace::default();
-    let circumstances = Circumstances { in_place, preflight, ..Circumstances::default() };
-    planner::plan(&desired, &cluster.observed, &circumstances, now())
+    let mut cluster = cluster.clone();
+    cluster.desired.hibernated &= in_place == InPlace::default();
+    (cluster.in_place, cluster.preflight) = (in_place, preflight);
+    cluster.plan()
 }
 
 fn given_up() -> InPlace {

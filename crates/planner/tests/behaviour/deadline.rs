@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use planner::{
     Exception, Healing, InTheWay, NodeState, Outage, PodData, PodRole, PodState, Prospect,
-    REPLAY_TIME, RecordChange, StartFailure, Step, prospects,
+    REPLAY_TIME, RecordChange, StartFailure, Step,
 };
 
 use crate::builder::{Cluster, FIRST, ago, cluster, id, long_ago, now, recently, running};
@@ -37,8 +37,9 @@ impl Cluster {
     }
 
     fn with_revisions(mut self) -> Self {
-        for &number in self.observed.pods.keys() {
-            self.observed.revisions.entry(number).or_insert_with(|| revision(OLD)).template = None;
+        for &number in self.0.observed.pods.keys() {
+            self.0.observed.revisions.entry(number).or_insert_with(|| revision(OLD)).template =
+                None;
         }
         self
     }
@@ -62,7 +63,7 @@ impl Cluster {
     }
 
     fn prospects(&self) -> Vec<Prospect> {
-        prospects(&self.desired, &self.observed, &self.circumstances(), now())
+        self.plan().prospects
     }
 
     #[track_caller]

@@ -211,9 +211,7 @@ fn when_too_few_members_stay_the_others_end_and_the_backup_is_restored() {
 
 #[test]
 fn members_that_hibernate_end_at_once_when_their_pods_are_deleted() {
-    let stay = |cluster: &Cluster| {
-        planner::must_keep_running(&cluster.desired, &cluster.observed, now()).len()
-    };
+    let stay = |cluster: &Cluster| cluster.plan().must_stay.len();
     let deleted = |cluster: Cluster| ALL.into_iter().fold(cluster, Cluster::shutting_down);
     assert_eq!(stay(&deleted(ending())), 0);
     assert_eq!(stay(&deleted(in_pods().recorded(false, None))), 3);

@@ -2,8 +2,8 @@
 
 use jiff::SignedDuration;
 use planner::{
-    Archive, BackupRef, Circumstances, InPlace, InPlaceRestore, NodeState, OrderState, Plan,
-    PodState, RecordChange, Restore, RestoreCause, RestoreStage, Step,
+    Archive, BackupRef, InPlace, InPlaceRestore, NodeState, OrderState, Plan, PodState,
+    RecordChange, Restore, RestoreCause, RestoreStage, Step,
 };
 
 use crate::archive::backup;
@@ -21,10 +21,9 @@ pub(crate) fn running(minutes: i64) -> InPlace {
 }
 
 fn plan(cluster: &Cluster, in_place: &InPlace) -> Plan {
-    let cluster = cluster.clone().hibernated(false);
-    let mut circumstances = Circumstances::default();
-    circumstances.in_place.clone_from(in_place);
-    planner::plan(&cluster.desired, &cluster.observed, &circumstances, now())
+    let mut cluster = cluster.clone().hibernated(false);
+    cluster.in_place.clone_from(in_place);
+    cluster.plan()
 }
 
 pub(crate) fn failure(plan: Plan) -> Option<String> {
@@ -140,7 +139,7 @@ fn data_that_never_serves_gives_way_to_the_data_from_before() {
 fn a_request_that_waits_for_a_stuck_change_says_to_revert_it() {
     let changing = template_changed(3).rollout(recreating(SECOND));
     let mut stuck = changing.waiting(FOURTH).recreated(FOURTH).unschedulable(FOURTH, 60);
-    stuck.observed.archive = in_pods().observed.archive;
+    stuck.observed.archive = in_pods().0.observed.archive;
     let mut requested = running(0);
     requested.recorded = None;
     let message = plan(&stuck, &requested).message;

@@ -9,7 +9,7 @@ use crate::template_rollout::{FOURTH, SECOND, THIRD, recreating, template_change
 
 impl Cluster {
     fn kept_out(mut self, seconds: i64) -> Self {
-        self.observed.kept_out_since = Some(ago(SignedDuration::from_secs(seconds)));
+        self.kept_out_since = Some(ago(SignedDuration::from_secs(seconds)));
         self
     }
 

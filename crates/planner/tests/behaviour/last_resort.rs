@@ -28,13 +28,12 @@ impl Cluster {
     /// The sidecar has read backup b-2 and the change log up to this revision.
     fn read_back(mut self, revision: i64, has_users_of: &[u32]) -> Self {
         let (backup, has_users_of) = ("b-2".into(), has_users_of.iter().copied().collect());
-        self.observed.read_back =
-            Some(ReadBack { backup, revision, is_comparable: true, has_users_of });
+        self.read_back = Some(ReadBack { backup, revision, is_comparable: true, has_users_of });
         self
     }
 
     fn edit_read_back(mut self, edit: impl FnOnce(&mut ReadBack)) -> Self {
-        edit(self.observed.read_back.as_mut().unwrap());
+        edit(self.read_back.as_mut().unwrap());
         self
     }
 

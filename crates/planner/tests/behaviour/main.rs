@@ -12,8 +12,6 @@ mod archive;
 #[cfg(test)]
 mod builder;
 #[cfg(test)]
-mod circumstances;
-#[cfg(test)]
 mod clock;
 #[cfg(test)]
 mod closed_way;
@@ -37,6 +35,8 @@ mod maintenance;
 #[cfg(test)]
 mod mode_rollout;
 mod no_quorum;
+#[cfg(test)]
+mod overrides;
 mod recovery;
 mod replace;
 mod restore;

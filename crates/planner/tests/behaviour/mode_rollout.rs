@@ -1,11 +1,9 @@
 //! Members get the storage and the TLS mode of the spec: by a restart on their volumes, or with a successor for each.
 
 use planner::TlsMode::{self, Both, Plain, Secure};
-use planner::{
-    Circumstances, Mode, Modes, Phase, Plan, PodData, RecordChange, Rollout, Step, Storage,
-};
+use planner::{Mode, Modes, Phase, Plan, PodData, RecordChange, Rollout, Step, Storage};
 
-use crate::builder::{Cluster, FIRST, id, now};
+use crate::builder::{Cluster, FIRST, id};
 use crate::image_rollout::{OLD, image};
 use crate::template_rollout::{FOURTH, SECOND, THIRD, recreating, template_changed, template_only};
 
@@ -42,22 +40,15 @@ impl Edit {
 
     /// Gives the members their modes and volumes, and plans.
     fn plan(&self, cluster: &Cluster) -> Plan {
-        let Cluster { desired, mut observed, .. } = cluster.clone().on_volumes();
+        let mut cluster = cluster.clone().on_volumes();
         let mode = |number| if self.changed.contains(&number) { &self.to } else { &self.from };
-        observed.volumes.retain(|&number, _| mode(number).storage != Storage::Pod);
-        let circumstances = Circumstances {
-            modes: Modes {
-                members: observed
-                    .pods
-                    .keys()
-                    .map(|&number| (number, mode(number).clone()))
-                    .collect(),
-                wanted_tls: Some(self.to.tls),
-                wanted_storage: Some(self.to.storage.clone()),
-            },
-            ..Circumstances::default()
+        cluster.observed.volumes.retain(|&number, _| mode(number).storage != Storage::Pod);
+        cluster.modes = Modes {
+            members: cluster.observed.pods.keys().map(|&it| (it, mode(it).clone())).collect(),
+            wanted_tls: Some(self.to.tls),
+            wanted_storage: Some(self.to.storage.clone()),
         };
-        planner::plan(&desired, &observed, &circumstances, now())
+        cluster.plan()
     }
 
     #[track_caller]

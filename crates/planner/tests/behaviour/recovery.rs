@@ -506,10 +506,10 @@ fn a_recovery_waits_when_its_evidence_is_gone() {
 
 #[test]
 fn a_recovery_is_cancelled_when_the_quorum_is_back() {
-    let whole = cluster(3).observed.membership;
-    let answering = |cluster: Cluster| Cluster {
-        observed: planner::Observed { membership: whole.clone(), ..cluster.observed },
-        ..cluster
+    let whole = cluster(3).0.observed.membership;
+    let answering = |mut cluster: Cluster| {
+        cluster.observed.membership = whole.clone();
+        cluster
     };
     for back in [answering(saving()), answering(saved()), answering(saved()).terminating(4)] {
         assert_eq!(back.step(), Some(Step::SaveRecord(RecordChange::RecoveryCancelled)));
@@ -526,7 +526,7 @@ fn a_recovery_is_cancelled_when_the_quorum_is_back() {
 #[test]
 fn another_cluster_s_answer_cancels_no_recovery() {
     let mut other_cluster = saved();
-    let Membership::Known(mut members) = cluster(3).observed.membership else { panic!() };
+    let Membership::Known(mut members) = cluster(3).0.observed.membership else { panic!() };
     members.cluster_id += 1;
     other_cluster.observed.membership = Membership::Known(members);
     assert_eq!(other_cluster.step(), Some(Step::DeletePod { number: 4 }));

@@ -64,7 +64,7 @@ fn a_running_etcd_is_frozen_before_it_is_copied_and_released_when_it_is_not_copi
         assert_eq!(serving, None, "nothing is copied into a cluster that has data");
     }
     let mut refused = unserved().from(found());
-    refused.observed.running = Some(Err("it is frozen".into()));
+    refused.running = Some(Err("it is frozen".into()));
     let plan = refused.plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Failed));
 }

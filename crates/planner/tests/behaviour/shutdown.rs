@@ -5,7 +5,7 @@ use planner::{
     Sharing, Step,
 };
 
-use crate::builder::{CLUSTER_ID, Cluster, FIRST, cluster, id, now};
+use crate::builder::{CLUSTER_ID, Cluster, FIRST, cluster, id};
 use crate::image_rollout::{OLD, revision};
 
 const SECOND: u32 = FIRST + 1;
@@ -27,7 +27,7 @@ impl Cluster {
     }
 
     fn kept_running(&self) -> Vec<u32> {
-        planner::must_keep_running(&self.desired, &self.observed, now()).into_iter().collect()
+        self.plan().must_stay.into_iter().collect()
     }
 
     fn on_volume(mut self, number: u32) -> Self {
@@ -53,7 +53,7 @@ impl Cluster {
 
     pub(crate) fn moves(mut self, number: u32) -> Self {
         let message = Some("orders-0004 and orders-0006 are on node n1".into());
-        self.observed.sharing = Sharing { moves: Some(number), message };
+        self.sharing = Sharing { moves: Some(number), message };
         self
     }
 }
@@ -235,7 +235,7 @@ fn one_of_two_members_that_share_a_node_is_replaced_by_a_new_one() {
     assert_eq!(voter.planned_step(), removal(THIRD));
     // Without another node for the member, all members stay.
     let mut none = cluster(3).caught_up().moves(THIRD);
-    none.observed.sharing.moves = None;
+    none.sharing.moves = None;
     assert_eq!(
         none.waits(),
         "all 3 members are healthy; orders-0004 and orders-0006 are on node n1"

@@ -41,9 +41,9 @@ fn new() -> MemberRevision {
 
 impl Cluster {
     fn made_from(mut self, template: &str) -> Self {
-        for &number in self.observed.pods.keys() {
+        for &number in self.0.observed.pods.keys() {
             let revision = MemberRevision { template: Some(template.into()), ..revision(OLD) };
-            self.observed.revisions.insert(number, revision);
+            self.0.observed.revisions.insert(number, revision);
         }
         self
     }

@@ -238,7 +238,7 @@ fn plan(world: &World) -> Plan {
     let view = View::of(world);
     let from = world.answers(&view).first().copied().flatten();
     let observed = view.observed(world, from, None);
-    planner::plan(&view.desired(), &observed, &view.circumstances(), now())
+    planner::plan(&view.input(world, observed))
 }
 
 /// Lets everything happen until the cluster is what the spec asks for.

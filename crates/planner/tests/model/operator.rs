@@ -197,20 +197,12 @@ impl World {
         let idle = std::mem::replace(&mut self.operators[index], Operator::Idle);
         let Operator::HasRead(view, faults) = idle else { return };
         self.add_service_labels(&view);
-        let observed = view.observed(self, from, unanswered);
-        let desired = view.desired();
-        let circumstances = view.circumstances();
-        let plan = planner::plan(&desired, &observed, &circumstances, now());
+        let input = view.input(self, view.observed(self, from, unanswered));
+        let plan = planner::plan(&input);
+        let observed = input.observed;
         self.check_decision(&view, &plan);
         self.check_removal(&view, &plan);
-        self.keep_running(
-            &view,
-            &planner::must_keep_running(
-                &circumstances.in_place.desired(&desired),
-                &observed,
-                now(),
-            ),
-        );
+        self.keep_running(&view, &plan.must_stay);
         if self.pods.values().any(|pod| pod.shutting_down == Some(false)) {
             self.history.faults_when_let_go = faults;
         }

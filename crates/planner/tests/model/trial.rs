@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use planner::{
-    Alarm, AlarmKind, Circumstances, Clock, Healing, InTheWay, Membership, Observed, Phase,
-    PodData, PodState, Prospect, Step, Unschedulable,
+    Alarm, AlarmKind, Clock, Healing, InTheWay, Input, Membership, Observed, Phase, PodData,
+    PodState, Prospect, Step, Unschedulable,
 };
 
 use crate::action::{Action, Unanswered};
@@ -190,7 +190,7 @@ impl<'a> Trial<'a> {
         while time.is_positive() {
             self.now += time.min(RECONCILE_INTERVAL);
             time -= RECONCILE_INTERVAL;
-            self.clock.advance(observed, scheduled, false, self.now);
+            self.clock.advance(observed, scheduled, self.world.moving, false, self.now);
         }
     }
 
@@ -220,8 +220,7 @@ impl<'a> Trial<'a> {
 
     pub(crate) fn prospects(&mut self) -> Vec<Prospect> {
         let view = View::of(&self.world);
-        let (_, observed, circumstances) = self.observe(&view);
-        planner::prospects(&view.desired(), &observed, &circumstances, self.now)
+        planner::plan(&self.observe(&view).1).prospects
     }
 
     pub(crate) fn is_member(&self, number: u32) -> bool {
@@ -305,9 +304,9 @@ impl<'a> Trial<'a> {
 
     fn reconcile(&mut self) -> Result<bool, String> {
         let view = View::of(&self.world);
-        let (from, observed, circumstances) = self.observe(&view);
-        let desired = view.desired();
-        let mut plan = planner::plan(&desired, &observed, &circumstances, self.now);
+        let (from, input) = self.observe(&view);
+        let mut plan = planner::plan(&input);
+        let Input { desired, observed, .. } = input;
         let is_at_rest = plan.phase == Phase::Running && plan.step.is_none();
         if plan.phase == Phase::Running {
             self.healing.failed_joins.clear();
@@ -339,7 +338,7 @@ impl<'a> Trial<'a> {
             self.check_step(step)?;
             self.note_step(step, &observed);
         }
-        self.world.keep_running(&view, &planner::must_keep_running(&desired, &observed, self.now));
+        self.world.keep_running(&view, &plan.must_stay);
         self.world.follow(0, &view, from, 0, &observed, plan);
         finish_reconcile(&mut self.world);
         Ok(is_at_rest)
@@ -386,7 +385,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The etcd cluster that answers, and the planner's input.
-    fn observe(&mut self, view: &View) -> (Option<u32>, Observed, Circumstances) {
+    fn observe(&mut self, view: &View) -> (Option<u32>, Input) {
         let from = self.world.answers(view).first().copied().flatten();
         let mut observed =
             view.observed(&self.world, from, self.flapping().map(Unanswered::Member));
@@ -394,9 +393,8 @@ impl<'a> Trial<'a> {
         self.show_data(&mut observed);
         self.show_room(&mut observed);
         self.note_outages(&observed);
-        let mut circumstances = view.circumstances();
-        circumstances.healing = self.healing.clone();
-        (from, observed, circumstances)
+        let input = view.input(&self.world, observed);
+        (from, Input { healing: self.healing.clone(), now: self.now, ..input })
     }
 
     fn show_symptoms(&self, observed: &mut Observed) {
@@ -453,7 +451,7 @@ impl<'a> Trial<'a> {
     fn note_outages(&mut self, observed: &Observed) {
         let has_node = |number: &u32| self.world.pods[number].stage != Stage::Pending;
         let scheduled = observed.pods.keys().copied().filter(has_node).collect();
-        self.clock.advance(observed, &scheduled, false, self.now);
+        self.clock.advance(observed, &scheduled, self.world.moving, false, self.now);
         self.seen = (observed.clone(), scheduled);
         let is_replicated =
             |number| self.stuck.contains_key(&number) && self.case.symptom.replicated;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use planner::names::ClusterName;
 use planner::{
-    Archive, AutoCompaction, BackupRef, Circumstances, DataPosition, DatabaseState, Desired, Image,
-    InPlace, InPlaceRestore, InTheWay, Member, MemberRevision, MemberVolume, Members, Membership,
+    Archive, AutoCompaction, BackupRef, DataPosition, DatabaseState, Desired, Image, InPlace,
+    InPlaceRestore, InTheWay, Input, Member, MemberRevision, MemberVolume, Members, Membership,
     NodeState, Observed, OldMembers, OrderState, Outage, PodRole, PodState, Preflight,
     QuorumLossPolicy, Record, RecordedMember, RestoreSource, RunningCluster, Sharing,
     Unschedulable, UnusableCertificates,
@@ -98,12 +98,18 @@ impl View {
         }
     }
 
-    pub(crate) fn circumstances(&self) -> Circumstances {
-        let mut all = Circumstances {
+    pub(crate) fn input(&self, world: &World, observed: Observed) -> Input {
+        let mut all = Input {
+            desired: self.desired(),
+            observed,
+            now: now(),
+            source: self.source(world),
+            running: self.running(world),
+            sharing: Sharing { moves: self.moving, message: None },
             in_place: self.in_place(),
             preflight: self.preflight(),
             modes: self.modes(),
-            ..Circumstances::default()
+            ..Input::default()
         };
         let outage = Outage {
             since: long_ago(),
@@ -221,17 +227,12 @@ impl View {
             leaderless: self.leaderless(world, unanswered),
             volumes: self.volumes.iter().map(|(&number, it)| (number, volume(*it))).collect(),
             still_running: [].into(),
-            read_back: None,
             has_traces: false,
             archive,
-            source: self.source(world),
-            running: self.running(world),
             revisions: self.revisions(world, unanswered),
             space: self.databases(world, from, unanswered),
             pod_refusal: None,
             pull_refusal: None,
-            kept_out_since: None,
-            sharing: Sharing { moves: self.moving, message: None },
         }
     }
 

@@ -27,10 +27,8 @@ pub(crate) fn adopted() -> BoxedStrategy<Input> {
             if let Some(fits) = running {
                 let version = "3.5.35".parse().unwrap();
                 let running = RunningCluster { cluster_id: 100, version, members: names };
-                input.observed = planner::Observed {
-                    running: Some(fits.then_some(running).ok_or_else(|| "it is 3.4".to_owned())),
-                    ..planner::Observed::default()
-                };
+                input.observed = planner::Observed::default();
+                input.running = Some(fits.then_some(running).ok_or_else(|| "it is 3.4".to_owned()));
                 return input;
             }
             let observed = &mut input.observed;

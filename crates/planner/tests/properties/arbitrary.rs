@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 use planner::names::ClusterName;
 use planner::{
-    AutoCompaction, DataPosition, DatabaseState, Desired, Healing, Member, MemberPod, MemberVolume,
-    Members, Membership, NodeState, Observed, OldMembers, PodRole, PodState, QuorumLossPolicy,
-    Record, RecordedMember, Sharing,
+    AutoCompaction, DataPosition, DatabaseState, Desired, Member, MemberPod, MemberVolume, Members,
+    Membership, NodeState, Observed, OldMembers, PodRole, PodState, QuorumLossPolicy, Record,
+    RecordedMember,
 };
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
@@ -36,7 +36,9 @@ pub(crate) fn input() -> BoxedStrategy<Input> {
         2 => with_successor(),
         1 => adopted(),
     ];
-    (clusters, healing()).prop_map(|(input, healing)| Input { healing, ..input }).boxed()
+    (clusters, healing())
+        .prop_map(|(input, healing)| Input(planner::Input { healing, ..input.0 }))
+        .boxed()
 }
 
 /// A cluster whose members have volumes, with something wrong and some volumes gone.
@@ -84,13 +86,11 @@ pub(crate) fn contradictory() -> BoxedStrategy<Input> {
                 pods,
                 (membership, leaderless, archive, source, (still_running, has_traces), volumes),
             )| {
-                Input {
+                Input(planner::Input {
                     desired,
                     observed: Observed {
-                        read_back: None,
                         pod_refusal: None,
                         pull_refusal: None,
-                        kept_out_since: None,
                         record,
                         pods,
                         volumes,
@@ -99,15 +99,13 @@ pub(crate) fn contradictory() -> BoxedStrategy<Input> {
                         still_running,
                         has_traces,
                         archive,
-                        source,
-                        running: None,
                         revisions: BTreeMap::new(),
                         space: DatabaseState::default(),
-                        sharing: Sharing::default(),
                     },
-                    healing: Healing::default(),
+                    source,
                     now: Timestamp::from_second(NOW).unwrap(),
-                }
+                    ..planner::Input::default()
+                })
             },
         )
         .boxed()

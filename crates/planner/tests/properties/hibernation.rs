@@ -25,6 +25,7 @@ pub(crate) fn hibernating() -> BoxedStrategy<Input> {
             let [has_begun, ending, has_volumes, is_ordered] = flags;
             let stored = backup(revision);
             input.desired.hibernated = true;
+            let began = input.now;
             let observed = &mut input.observed;
             observed.space.revision = REVISION;
             observed.space.frozen = frozen;
@@ -47,7 +48,6 @@ pub(crate) fn hibernating() -> BoxedStrategy<Input> {
                 observed.volumes = observed.record.members.keys().map(one).collect();
             }
             let backup = (ending && !has_volumes).then_some(stored);
-            let began = input.now;
             let hibernation = Hibernation { began, order: 0, ending, backup, auth_revision: None };
             observed.record.hibernation = has_begun.then_some(hibernation);
             if !answers {

@@ -4,23 +4,34 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use planner::{
-    Archive, Circumstances, Desired, Healing, Member, MemberPod, Members, Membership, NodeState,
-    Observed, Plan, PodState, Step,
+    Archive, Desired, Member, MemberPod, Members, Membership, NodeState, Observed, Plan, PodState,
+    Step,
 };
 
 #[derive(Clone, Debug)]
-pub(crate) struct Input {
-    pub(crate) desired: Desired,
-    pub(crate) observed: Observed,
-    pub(crate) healing: Healing,
-    pub(crate) now: Timestamp,
+pub(crate) struct Input(pub(crate) planner::Input);
+
+impl std::ops::Deref for Input {
+    type Target = planner::Input;
+
+    fn deref(&self) -> &planner::Input {
+        &self.0
+    }
+}
+
+impl std::ops::DerefMut for Input {
+    fn deref_mut(&mut self) -> &mut planner::Input {
+        &mut self.0
+    }
 }
 
 impl Input {
+    pub(crate) fn new(desired: Desired, observed: Observed, now: Timestamp) -> Self {
+        Self(planner::Input { desired, observed, now, ..planner::Input::default() })
+    }
+
     pub(crate) fn plan(&self) -> Plan {
-        let circumstances =
-            Circumstances { healing: self.healing.clone(), ..Circumstances::default() };
-        planner::plan(&self.desired, &self.observed, &circumstances, self.now)
+        planner::plan(self)
     }
 
     pub(crate) fn step(&self) -> Option<Step> {
@@ -92,10 +103,10 @@ impl Input {
         let rollout = self.observed.record.rollout.as_ref().filter(|it| it.rolling);
         let leaving = self.voters().into_iter().filter(|voter| self.is_leaving(voter));
         let leaving = leaving.filter_map(|voter| voter.number);
-        let others = [rollout.and_then(|it| it.recreating), self.observed.sharing.moves];
+        let others = [rollout.and_then(|it| it.recreating), self.sharing.moves];
         let mut replaced = leaving.chain(others.into_iter().flatten());
         let is_replaced = replaced.any(|number| has_no_volume(&number) && is_voter(&number));
-        let moving = self.observed.sharing.moves.filter(|_| self.healing.moves_by_replacement);
+        let moving = self.sharing.moves.filter(|_| self.healing.moves_by_replacement);
         let is_replaced = is_replaced || moving.is_some_and(|number| is_voter(&number));
         let is_whole = self.lasting_voters() >= self.desired.size;
         self.desired.size + usize::from(is_replaced && is_whole)

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use planner::names::ClusterName;
 use planner::{
-    AutoCompaction, BackupRef, Desired, Healing, Member, MemberPod, Members, Membership, NodeState,
+    AutoCompaction, BackupRef, Desired, Member, MemberPod, Members, Membership, NodeState,
     Observed, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember,
 };
 use proptest::collection::vec;
@@ -56,8 +56,8 @@ pub(crate) fn plausible() -> BoxedStrategy<Input> {
                 members.members.push(Member { id: 99, number: None, ..member(0, voters) });
             }
             let observed = observed(members, voters, waiting);
-            let mut input = Input { desired, observed, healing: Healing::default(), now: now() };
-            input.observed.sharing.moves = moves;
+            let mut input = Input::new(desired, observed, now());
+            input.sharing.moves = moves;
             for (number, fault) in faults {
                 apply_fault(&mut input.observed, number % (voters + learners + waiting), fault);
             }
@@ -86,7 +86,7 @@ pub(crate) fn healthy_cluster(size: u32) -> Input {
         client_secret: None,
     };
     let observed = observed(members(size, 0, 0), size, 0);
-    Input { desired, observed, healing: Healing::default(), now: now() }
+    Input::new(desired, observed, now())
 }
 
 fn now() -> Timestamp {

@@ -119,8 +119,7 @@ pub(crate) fn quorum_lost() -> BoxedStrategy<Input> {
                 return input;
             };
             let (backup, revision) = (newest.id.clone(), newest.revision + logged);
-            input.observed.read_back =
-                Some(ReadBack { backup, revision, is_comparable, has_users_of });
+            input.read_back = Some(ReadBack { backup, revision, is_comparable, has_users_of });
             if let Some(asked) = input.plan().question.filter(|_| answers) {
                 input.desired.approved = Some(asked.approval);
             }

@@ -51,8 +51,7 @@ fn begun(input: &Planned) -> Option<Restore> {
 fn is_origin(input: &Input, backup: &BackupRef) -> bool {
     let known =
         matches!(&input.observed.archive, Archive::Known { backups, .. } if backups.is_empty());
-    let found =
-        matches!(&input.observed.source, RestoreSource::Found { backup: it } if it == backup);
+    let found = matches!(&input.source, RestoreSource::Found { backup: it } if it == backup);
     known && found && input.desired.from_backup
 }
 
@@ -98,8 +97,7 @@ fn survivors(input: &Input) -> BTreeSet<u32> {
 
 /// Whether this backup was read back, and either the store has all data of this survivor or the user has given it up.
 fn is_replaced_by(input: &Input, number: u32, backup: &BackupRef) -> bool {
-    let Some(read) = input.observed.read_back.as_ref().filter(|read| read.backup == backup.id)
-    else {
+    let Some(read) = input.read_back.as_ref().filter(|read| read.backup == backup.id) else {
         return false;
     };
     let is_stored = input.observed.leaderless.get(&number).is_some_and(|held| {
@@ -120,7 +118,7 @@ fn irreplaceable(input: &Input, backup: &BackupRef) -> BTreeSet<u32> {
     };
     let mut all = survivors(input);
     all.retain(|it| {
-        observed.read_back.is_none() || !is_leaving(it) && !is_replaced_by(input, *it, backup)
+        input.read_back.is_none() || !is_leaving(it) && !is_replaced_by(input, *it, backup)
     });
     all
 }
@@ -407,13 +405,9 @@ fn records_the_only_volume(input: &Planned) -> bool {
 }
 
 fn a_message_that_asks_has_a_question_which_its_answer_ends(input: &Planned) -> TestCaseResult {
-    let circumstances = planner::Circumstances {
-        healing: input.healing.clone(),
-        ..planner::Circumstances::default()
+    let ask = |desired: &planner::Desired| {
+        planner::plan(&planner::Input { desired: desired.clone(), ..input.0.clone() }).question
     };
-    let (observed, now) = (&input.observed, input.now);
-    let ask =
-        |desired: &planner::Desired| planner::plan(desired, observed, &circumstances, now).question;
     let Some(asked) = ask(&input.desired) else {
         let message = &input.plan().message;
         // The operator asks whether the clients have moved, and passes the answer as `OldMembers::Leave`.

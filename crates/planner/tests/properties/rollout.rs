@@ -287,7 +287,7 @@ fn a_running_pod_is_recreated_only_on_its_volume_and_while_all_are_healthy_or_it
         prop_assert!(input.keeps_quorum_without(leaving));
         return Ok(());
     }
-    let is_moving = input.observed.sharing.moves == Some(number);
+    let is_moving = input.sharing.moves == Some(number);
     let is_outdated =
         is_moving || revision.template.as_ref().is_some_and(|it| *it != input.desired.template);
     prop_assert!(is_outdated);

@@ -64,7 +64,7 @@ fn only_a_pod_that_ended_or_has_to_change_is_recreated(input: &Planned) -> TestC
     let runs = matches!(pod.state, PodState::Running { .. });
     let recreating = input.observed.record.rollout.as_ref().and_then(|it| it.recreating);
     let is_upgraded = runs && recreating == Some(number);
-    let is_moving = runs && input.observed.sharing.moves == Some(number);
+    let is_moving = runs && input.sharing.moves == Some(number);
     let is_upgraded = is_upgraded || is_moving || pod.shutting_down;
     let has_ended = matches!(pod.state, PodState::Failed(_) | PodState::Outdated);
     prop_assert!(

@@ -23,7 +23,7 @@ use crate::k8s::is_namespace_ending;
 use crate::k8s::objects::Objects;
 use crate::k8s::watches::Caches;
 use crate::sidecar::client::SidecarClient;
-use crate::spec::{ValidatedCluster, store_url};
+use crate::spec::{Effective, store_url};
 use crate::status::ready;
 
 /// One reconcile makes at most this many changes of each kind. The next reconcile follows at once.
@@ -36,7 +36,7 @@ pub struct BackupObjects<'a> {
     /// The caches of the watches.
     pub caches: &'a Caches,
     /// The cluster.
-    pub cluster: &'a ValidatedCluster,
+    pub cluster: &'a Effective,
     /// The store that the policy names. Objects of backups in another store stay, and say so.
     pub store: String,
     /// What the sidecar has reported last.

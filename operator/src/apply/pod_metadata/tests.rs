@@ -3,7 +3,7 @@ use api::resources::Cluster;
 use super::*;
 use crate::spec::validate;
 
-fn cluster(pod: &Value) -> ValidatedCluster {
+fn cluster(pod: &Value) -> Effective {
     let cluster: Cluster = serde_json::from_value(json!({
         "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
         "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"},

@@ -28,21 +28,21 @@ use crate::apply::backup_objects::BackupObjects;
 use crate::apply::backup_volume::{BackupClaim, kept_class, refused_size};
 use crate::apply::objects::apply_one;
 use crate::apply::sidecar::memory::BackupMemory;
-use crate::apply::volume_sizes::unbound;
 use crate::certificates::sidecar_secrets::SidecarSecrets;
 use crate::clock;
+use crate::effective::volumes::unbound;
 use crate::error::Error;
 use crate::k8s::delete::remove;
 use crate::k8s::finalizer;
 use crate::k8s::watches::Caches;
-use crate::observe::refused_sizes::RefusedSizes;
+use crate::observe::members::refused_sizes::RefusedSizes;
 use crate::resources::sidecar::deployment::RestartTriggers;
 use crate::resources::sidecar::mode::{IncludedSecret, SidecarMode};
 use crate::resources::sidecar::{config, deployment, service};
 use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::sidecar::watch::{ClusterKey, SidecarReport};
 use crate::spec::backup::{BackupVolume, ValidatedBackup};
-use crate::spec::{ValidatedCluster, backup};
+use crate::spec::{Effective, backup};
 
 /// What the functions about the backups of one cluster need.
 pub struct BackupContext<'a> {
@@ -53,7 +53,7 @@ pub struct BackupContext<'a> {
     /// What is remembered of the backups of all clusters.
     pub memory: &'a BackupMemory,
     /// The cluster.
-    pub cluster: &'a ValidatedCluster,
+    pub cluster: &'a Effective,
 }
 
 impl BackupContext<'_> {

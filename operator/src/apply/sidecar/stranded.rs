@@ -9,8 +9,8 @@ use planner::{NodeState, UNUSUAL_WAIT};
 
 use crate::apply::sidecar::BackupContext;
 use crate::clock;
+use crate::observe::members::revisions::unschedulable;
 use crate::observe::nodes::{Nodes, by_pod};
-use crate::observe::revisions::unschedulable;
 use crate::sidecar::watch::SidecarReport;
 use crate::spec::backup::ValidatedBackup;
 

@@ -10,9 +10,9 @@ use planner::names::ClusterName;
 use crate::apply::corrupt_members;
 use crate::apply::step::StepRunner;
 use crate::error::Error;
-use crate::observe::databases::database;
+use crate::observe::backups::suspects;
+use crate::observe::members::databases::database;
 use crate::observe::pods::restore::warning_about;
-use crate::observe::suspects;
 use crate::record::corrupt_members::{CorruptMember, read};
 
 /// For users who remember that etcd refused writes when the backup was taken.

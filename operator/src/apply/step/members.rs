@@ -11,7 +11,7 @@ use crate::apply::end_members;
 use crate::apply::step::StepRunner;
 use crate::clock;
 use crate::error::Error;
-use crate::observe::state::ClusterState;
+use crate::observe::answers::Repairs;
 use crate::record::replacements;
 use crate::status::outcome::StepOutcome;
 
@@ -67,7 +67,8 @@ impl StepRunner<'_> {
     /// Whether this member is replaced because it is down, or because its pod or its node is deleted. A drain, a smaller
     /// size and an upgrade are no failures, and nor is a new member whose pod has gone out of date.
     fn has_failed(&self, number: u32) -> bool {
-        let ClusterState { observed, healing, drained, .. } = self.current;
+        let (observed, Repairs { healing, drained, .. }) =
+            (&self.current.observed, &self.answers.repairs);
         let all = || self.current.members().into_iter().flat_map(|it| &it.members);
         let pod = observed.pods.get(&number);
         let outage = healing.outages.get(&number);
@@ -185,7 +186,7 @@ mod tests {
     use etcd::ClusterId;
 
     use super::*;
-    use crate::observe::member_answer::leader_status;
+    use crate::observe::etcd::member_answer::leader_status;
 
     #[tokio::test]
     async fn the_next_voter_is_asked_only_if_the_last_one_has_changed_nothing() {

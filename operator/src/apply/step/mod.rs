@@ -29,11 +29,12 @@ use planner::{PodData, RecordChange, Step};
 use crate::apply::{fault_points, objects};
 use crate::error::Error;
 use crate::k8s::cluster_status;
-use crate::observe::maintenance_tasks::MaintenanceTasks;
-use crate::observe::raft_snapshots::RaftSnapshots;
+use crate::observe::answers::Answers;
+use crate::observe::members::maintenance_tasks::MaintenanceTasks;
+use crate::observe::members::raft_snapshots::RaftSnapshots;
 use crate::observe::state::ClusterState;
 use crate::sidecar::client::SidecarClient;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::status::outcome::StepOutcome;
 
 /// What a step needs.
@@ -43,7 +44,7 @@ pub struct StepRunner<'a> {
     /// Image of the guard.
     pub init_image: &'a str,
     /// The validated spec.
-    pub cluster: &'a ValidatedCluster,
+    pub cluster: &'a Effective,
     /// The running compaction or defragmentation.
     pub maintenance: &'a mut MaintenanceTasks,
     /// The Raft index after which members need a snapshot for an upgrade.
@@ -52,6 +53,8 @@ pub struct StepRunner<'a> {
     pub sidecar: Option<Arc<SidecarClient>>,
     /// What was read.
     pub current: &'a ClusterState,
+    /// What was found out besides.
+    pub answers: &'a Answers,
     /// The Cluster object: at first as it was read, then as the last write of this step returned it.
     pub object: Arc<Cluster>,
 }

@@ -20,17 +20,17 @@ use crate::error::Error;
 use crate::k8s::objects::{DeleteOptions, Objects};
 use crate::k8s::owner::is_owned;
 use crate::k8s::{is_another, is_namespace_ending, is_not_found, is_unacceptable, message};
-use crate::observe::crowds::node_name;
+use crate::observe::answers::Repairs;
 use crate::observe::etcd::host_port;
-use crate::observe::pod_image::desired_image;
+use crate::observe::placement::crowds::node_name;
+use crate::observe::pods::pod_image::desired_image;
+use crate::observe::pods::volumes::is_unscheduled;
 use crate::observe::state::ClusterState;
-use crate::observe::volumes::is_unscheduled;
 use crate::record::failed_joins;
 use crate::resources::compute::MEMBER;
 use crate::resources::member_start::MemberStart;
 use crate::resources::placement::{NodeLimits, past_dropped_rules};
 use crate::resources::pod::member_pod;
-use crate::spec::ValidatedCluster;
 use crate::status::outcome::StepOutcome;
 
 impl StepRunner<'_> {
@@ -51,7 +51,7 @@ impl StepRunner<'_> {
         let old = self.old_members();
         let start = MemberStart::Joiner { initial, ask, old, leaving, off };
         let begun = self.create_new_member(number, &start).await;
-        let moving = leaving.filter(|_| self.current.healing.moves_by_replacement);
+        let moving = leaving.filter(|_| self.answers.repairs.healing.moves_by_replacement);
         if let Some(old) = moving.and_then(|old| self.current.pods.get(&old))
             && begun.as_ref().is_err_and(is_unacceptable)
         {
@@ -59,7 +59,8 @@ impl StepRunner<'_> {
         }
         match begun {
             Err(error) if leaving.is_some() && is_unacceptable(&error) => {
-                let down = leaving.filter(|old| self.current.healing.outages.contains_key(old));
+                let down =
+                    leaving.filter(|old| self.answers.repairs.healing.outages.contains_key(old));
                 let fits_without = match down.filter(|_| is_exceeded(&error)) {
                     Some(old) => self.try_in_place_of(old, number).await.is_ok().then_some(old),
                     None => None,
@@ -72,9 +73,11 @@ impl StepRunner<'_> {
 
     /// A member that moves must get a better node. For one that is down, any node is better than none.
     fn node_limits(&self, leaving: Option<u32>) -> NodeLimits {
-        let ClusterState { observed, healing, move_limits, cluster, .. } = self.current;
+        let ClusterState { cluster, .. } = self.current;
+        let Repairs { healing, move_limits, .. } = &self.answers.repairs;
         let is_down = leaving.is_some_and(|old| healing.outages.contains_key(&old));
-        let is_moving = leaving.is_some() && leaving == observed.sharing.moves && !is_down;
+        let is_moving =
+            leaving.is_some() && leaving == self.answers.repairs.sharing.moves && !is_down;
         let mut limits = if is_moving { move_limits.clone() } else { NodeLimits::default() };
         limits.is_leaving_down = is_down;
         let failed = failed_joins::read(cluster).iter();
@@ -93,7 +96,7 @@ impl StepRunner<'_> {
     fn has_not_started_in_time(&self, number: u32) -> bool {
         let pod = self.current.observed.pods.get(&number);
         let has_failed = |pod: &MemberPod| !pod.marked && !pod.is_ready_to_join();
-        let waited = self.current.healing.outages.get(&number);
+        let waited = self.answers.repairs.healing.outages.get(&number);
         let waited = waited.map(|outage| clock::now().duration_since(outage.since));
         pod.is_some_and(has_failed)
             && waited.is_some_and(|it| it >= self.cluster.desired.replace_after)
@@ -148,7 +151,7 @@ impl StepRunner<'_> {
         let rollout = observed.record.rollout.as_ref();
         let mut members = self.current.members().into_iter().flat_map(|it| &it.members);
         let is_healthy = members.any(|member| member.number == Some(number) && member.healthy);
-        let makes_room = observed.kept_out_since.is_some();
+        let makes_room = self.answers.kept_out_since.is_some();
         if !is_healthy || rollout.is_none_or(|it| !makes_room && !it.replaced.contains(&number)) {
             return Ok(());
         }
@@ -295,7 +298,7 @@ impl StepRunner<'_> {
             Err(error) if is_unacceptable(&error) => return Ok(refused(&error)),
             Err(error) => return Err(error),
         }
-        if self.current.observed.sharing.moves == Some(number) {
+        if self.answers.repairs.sharing.moves == Some(number) {
             let node =
                 self.current.pods.get(&number).and_then(|pod| pod.spec.as_ref()?.node_name.clone());
             self.annotate_volume(number, &json!({annotations::MOVED_FROM: node})).await?;
@@ -315,11 +318,9 @@ impl StepRunner<'_> {
     async fn try_next_pod(&self, number: u32, image: Option<&Image>) -> Result<(), Error> {
         let Some(pod) = self.current.pods.get(&number) else { return Ok(()) };
         let upgraded = image.map(|image| {
-            Box::new(ValidatedCluster {
-                image: image.reference.clone(),
-                version: image.version.to_string(),
-                ..self.cluster.clone()
-            })
+            Box::new(
+                self.cluster.clone().with_image(image.reference.clone(), image.version.to_string()),
+            )
         });
         let cluster = upgraded.as_deref().unwrap_or(self.cluster);
         let dry_run = DryRun { cluster, ..self.dry_run(number) };

@@ -14,9 +14,9 @@ use planner::{BackupRef, Restore};
 use crate::apply::step::{StepRunner, in_place};
 use crate::clock;
 use crate::error::Error;
-use crate::observe::copy_source::frozen;
+use crate::observe::backups::restore_kind::{RestoreKind, Server};
+use crate::observe::old_cluster::copy_source::frozen;
 use crate::observe::pods::restore::report_of;
-use crate::observe::restore_kind::{RestoreKind, Server};
 use crate::observe::state::ClusterState;
 use crate::record::restore;
 use crate::resources::member_start::{MemberStart, RestoreOrigin};
@@ -29,7 +29,11 @@ use crate::status::outcome::StepOutcome;
 impl StepRunner<'_> {
     /// Replaces the record whole.
     pub async fn record_restore(&mut self, restore: &Restore) -> Result<StepOutcome, Error> {
-        let highest = highest(self.current, &restore.stage);
+        let highest = highest(
+            self.current,
+            self.answers.chosen.as_ref().map(|it| it.highest),
+            &restore.stage,
+        );
         let raised_by = match &restore.stage {
             planner::RestoreStage::Restoring { backup, .. } => {
                 self.raise(restore.cause, backup, highest)
@@ -37,9 +41,9 @@ impl StepRunner<'_> {
             planner::RestoreStage::Saving { .. } => None,
         };
         let mut written = restore::write(restore, &self.cluster.name, raised_by);
-        written.message = self.current.chosen.as_ref().map(|chosen| chosen.message.clone());
-        written.asked = self.current.chosen.as_ref().and_then(|chosen| chosen.asked.clone());
-        written.revision = self.current.chosen.as_ref().and_then(|chosen| chosen.revision);
+        written.message = self.answers.chosen.as_ref().map(|chosen| chosen.message.clone());
+        written.asked = self.answers.chosen.as_ref().and_then(|chosen| chosen.asked.clone());
+        written.revision = self.answers.chosen.as_ref().and_then(|chosen| chosen.revision);
         self.update_status(|status| {
             if let planner::RestoreCause::Recovery(number) = restore.cause {
                 count_recovery(status, i32::try_from(number).unwrap_or(i32::MAX));
@@ -264,7 +268,7 @@ fn reset_records(records: &mut Records, kind: RestoreKind<'_>, description: Stri
 }
 
 /// The highest revision that the status, a backup or a member names.
-fn highest(current: &ClusterState, stage: &planner::RestoreStage) -> i64 {
+fn highest(current: &ClusterState, source: Option<i64>, stage: &planner::RestoreStage) -> i64 {
     let status = current.cluster.status.as_ref();
     let recorded = status.and_then(|status| status.highest_revision);
     let recent =
@@ -275,7 +279,6 @@ fn highest(current: &ClusterState, stage: &planner::RestoreStage) -> i64 {
         planner::RestoreStage::Restoring { backup, .. } => Some(backup.revision),
         planner::RestoreStage::Saving { .. } => None,
     };
-    let source = current.chosen.as_ref().map(|chosen| chosen.highest);
     let all = stored.chain(answered).chain(recorded).chain(chosen).chain(source);
     all.chain(recent.map(|backup| backup.revision)).max().unwrap_or_default()
 }

@@ -13,7 +13,7 @@ use crate::apply::step::StepRunner;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::containers::{ETCD_CONTAINER, PULL_CONTAINER, RESTORE_CONTAINER, never_ran};
-use crate::observe::pod_image::{desired_image, image_change};
+use crate::observe::pods::pod_image::{desired_image, image_change};
 use crate::record::rollout;
 use crate::status::outcome::StepOutcome;
 

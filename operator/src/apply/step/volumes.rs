@@ -15,16 +15,16 @@ use crate::apply::dry_run::CREATING_A_CLAIM;
 use crate::apply::foreign_data;
 use crate::apply::step::StepRunner;
 use crate::apply::step::rollout::BEFORE_THE_FIRST;
-use crate::apply::volume_sizes::as_claimed;
+use crate::effective::volumes::as_claimed;
 use crate::error::Error;
 use crate::k8s::objects::Objects;
-use crate::observe::pod_image::desired_image;
-use crate::observe::volumes::is_ours;
+use crate::observe::pods::pod_image::desired_image;
+use crate::observe::pods::volumes::is_ours;
 use crate::resources::etcd_container::data_owner;
 use crate::resources::member_start::MemberStart;
 use crate::resources::pod::member_pod;
 use crate::resources::volume::{member_claim, mode_annotations};
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::confirmation::is_confirmed;
 use crate::spec::modes::tls_annotation;
 use crate::status::outcome::StepOutcome;
@@ -181,10 +181,10 @@ impl StepRunner<'_> {
 }
 
 /// The cluster with the image that runs on this volume.
-fn as_noted(cluster: ValidatedCluster, claim: &PersistentVolumeClaim) -> ValidatedCluster {
+fn as_noted(cluster: Effective, claim: &PersistentVolumeClaim) -> Effective {
     let noted = |key| claim.annotations().get(key).cloned();
     match (noted(annotations::ETCD_VERSION), noted(annotations::IMAGE)) {
-        (Some(version), Some(image)) => ValidatedCluster { version, image, ..cluster },
+        (Some(version), Some(image)) => cluster.with_image(image, version),
         _ => cluster,
     }
 }

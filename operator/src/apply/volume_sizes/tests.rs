@@ -1,24 +1,30 @@
 //! What is requested from the API server for a `PersistentVolumeClaim` that exists, and which
 //! problem is reported.
 
+use crate::effective::volumes::as_claimed;
+use crate::effective::volumes::with_possible_size;
 use std::sync::Arc;
 
+use api::names::condition::{STORAGE_READY, reason};
 use api::resources::Cluster;
 use http::{Request, Response, StatusCode};
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::client::Body;
-use planner::{NodeState, Observed};
+use planner::{NodeState, Observed, PodState};
 use tower_test::mock;
 
 use super::*;
-use crate::apply::volume_sizes;
+use crate::effective::volumes::{problems, unbound};
 use crate::observe::etcd::EtcdState;
 use crate::observe::pods;
+use crate::observe::pods::volumes::asks_for_another_size;
+use crate::observe::pods::volumes::needs_remount;
 use crate::observe::state::ClusterState;
-use crate::observe::volumes::asks_for_another_size;
+use crate::spec::SpecProblem;
 use crate::spec::validate;
 
-fn cluster(size: &str) -> ValidatedCluster {
+fn cluster(size: &str) -> Effective {
     let cluster: Cluster = serde_json::from_value(json!({
         "apiVersion": "etcd.coreos.com/v1beta1",
         "kind": "Cluster",
@@ -47,7 +53,7 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
     let object = json!({"metadata": {"name": "orders", "namespace": "shop"}, "spec": {"size": 3}});
     let cluster: Cluster = serde_json::from_value(object).unwrap();
     ClusterState {
-        name: validate(&cluster).name,
+        name: validate(&cluster).followed.name,
         cluster: Arc::new(cluster),
         pods: BTreeMap::new(),
         claims: BTreeMap::from([(3, Arc::new(claim))]),
@@ -55,14 +61,7 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
         observed: Observed::default(),
         image_pulls: BTreeMap::new(),
         copied: None,
-        chosen: None,
         restore_request: None,
-        preflight: planner::Preflight::default(),
-        healing: planner::Healing::default(),
-        replication: std::collections::BTreeMap::new(),
-        downtimes: Vec::new(),
-        drained: [].into(),
-        move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::default(),
     }
 }
@@ -70,7 +69,7 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
 /// The patches that the API server gets for this cluster, and the problem that is reported then.
 /// With a `refusal`, the API server refuses each patch.
 async fn followed(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     claim: PersistentVolumeClaim,
     refusal: Option<&str>,
 ) -> (Vec<Value>, Option<SpecProblem>) {
@@ -193,7 +192,8 @@ fn a_volume_that_may_be_lost_is_reported_while_the_user_can_save_it() {
     going.metadata.deletion_timestamp = serde_json::from_value(json!("2026-11-24T03:00:09Z")).ok();
     current.claims.insert(3, Arc::new(going));
     let problem =
-        volume_sizes::problems(&cluster("2Gi"), &current, &RefusedSizes::default()).unwrap();
+        crate::effective::volumes::problems(&cluster("2Gi"), &current, &RefusedSizes::default())
+            .unwrap();
     assert_eq!(problem.reason, reason::VOLUME_GOING);
     assert!(
         problem.message.contains("keep that pod until all other members are healthy"),
@@ -352,7 +352,7 @@ fn a_member_whose_disk_is_full_does_not_wait_for_its_turn() {
         [(&crashes, 60, true), (&crashes, 1, false), (&runs, 60, false)]
     {
         let current = resizing(FILE_SYSTEM_PENDING, 3, pod_age, etcd);
-        let state = &current.with_outdated_pods(&cluster("3Gi"), "guard:1")[&3].state;
+        let state = &current.marked_pods(&cluster("3Gi"), "guard:1")[&3].state;
         assert_eq!(*state == PodState::Outdated, is_outdated, "{etcd} {pod_age}: {state:?}");
     }
 }

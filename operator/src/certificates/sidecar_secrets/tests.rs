@@ -19,7 +19,7 @@ const SERVER: &str = "/api/v1/namespaces/shop/secrets/orders-backup-server-tls";
 const CLIENT: &str = "/api/v1/namespaces/shop/secrets/orders-backup-client-tls";
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 
-fn cluster(backup: &Value) -> (ValidatedCluster, ValidatedBackup) {
+fn cluster(backup: &Value) -> (Effective, ValidatedBackup) {
     let cluster = serde_json::from_value(json!({
         "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
         "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"},

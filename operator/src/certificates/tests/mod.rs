@@ -23,7 +23,7 @@ use crate::clock;
 use crate::error::Error;
 use crate::k8s::fake_api_server::FakeApiServer;
 use crate::spec::tls::CertificateRole;
-use crate::spec::{ValidatedCluster, tls, validate};
+use crate::spec::{Effective, tls, validate};
 
 const SECRETS: &str = "/api/v1/namespaces/shop/secrets/";
 const DAY: SignedDuration = SignedDuration::from_hours(24);
@@ -32,7 +32,7 @@ const LIFE: Validity = Validity {
     ca: SignedDuration::from_hours(10 * 365 * 24),
 };
 
-fn cluster(tls: &Value) -> (api::resources::Cluster, ValidatedCluster) {
+fn cluster(tls: &Value) -> (api::resources::Cluster, Effective) {
     let cluster: api::resources::Cluster = serde_json::from_value(json!({
         "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
         "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"},
@@ -43,10 +43,7 @@ fn cluster(tls: &Value) -> (api::resources::Cluster, ValidatedCluster) {
     (cluster, validated)
 }
 
-fn check_with<'a>(
-    cluster: &'a ValidatedCluster,
-    started: &'a [MemberTrust],
-) -> CertificateCheck<'a> {
+fn check_with<'a>(cluster: &'a Effective, started: &'a [MemberTrust]) -> CertificateCheck<'a> {
     CertificateCheck { cluster, domain: "home.arpa", started, now: clock::now() }
 }
 

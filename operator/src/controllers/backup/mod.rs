@@ -29,9 +29,9 @@ use crate::k8s::events::ClusterEvent;
 use crate::k8s::objects::Objects;
 use crate::k8s::watches::GuardedBackup;
 use crate::k8s::{finalizer, is_namespace_ending, with_timeout};
-use crate::observe::backups;
+use crate::observe::backups::archive;
 use crate::sidecar::client::SidecarClient;
-use crate::spec::{ValidatedCluster, backup, validate};
+use crate::spec::{Effective, Spec, backup};
 use crate::status::ready;
 
 /// How long one reconcile waits for the end of an upload. A longer wait would delay the end of the process.
@@ -155,10 +155,10 @@ fn is_in_another_store(backup: &Backup, ctx: &Context) -> bool {
 }
 
 async fn sidecar(cluster: &Cluster, ctx: &Context) -> Result<Option<Arc<SidecarClient>>, Error> {
-    backups_of(&validate(cluster), ctx).sidecar().await
+    backups_of(&Effective::without_members(Spec::validate(cluster)), ctx).sidecar().await
 }
 
-fn backups_of<'a>(cluster: &'a ValidatedCluster, ctx: &'a Context) -> BackupContext<'a> {
+fn backups_of<'a>(cluster: &'a Effective, ctx: &'a Context) -> BackupContext<'a> {
     BackupContext { client: &ctx.client, caches: &ctx.caches, memory: &ctx.backup, cluster }
 }
 
@@ -167,7 +167,10 @@ async fn awaited_store(backup: &Backup, ctx: &Context) -> Result<Option<String>,
     let api: Api<Cluster> =
         Api::namespaced(ctx.client.clone(), &backup.namespace().unwrap_or_default());
     let read = with_timeout("reading the cluster", api.get_opt(&backup.spec.cluster_name)).await?;
-    Ok(read.and_then(|cluster| backups_of(&validate(&cluster), ctx).awaited_store(&cluster)))
+    Ok(read.and_then(|cluster| {
+        backups_of(&Effective::without_members(Spec::validate(&cluster)), ctx)
+            .awaited_store(&cluster)
+    }))
 }
 
 /// Orders the backup, or asks for the state of the order: the object's UID is the ID of the order. If the store changes
@@ -196,7 +199,7 @@ async fn order(
 }
 
 fn status_of(request: &BackupRequest, source: &BackupSource) -> BackupStatus {
-    let state = backups::order_state(request);
+    let state = archive::order_state(request);
     let step = OrderStep::next(Some(&state), &RETRY, clock::now());
     if let (OrderStep::Done(_), Some(stored)) = (step, &request.backup) {
         return diff::status_of(stored);

@@ -1,9 +1,10 @@
 //! The backups' part in the reconcile of a cluster.
 
-use crate::apply::{announcement, needed_backup};
+use crate::apply::announcement;
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context};
+use crate::observe::backups::needed;
 use crate::observe::history::History;
 use crate::sidecar::state::BackupState;
 
@@ -23,7 +24,7 @@ pub async fn apply(
     if backups.seen.unreachable.is_none()
         && let Some(sidecar) = ctx.backup.watches.client(&cluster.uid)
     {
-        Box::pin(needed_backup::pin(current, &sidecar, &mut history.needed_backup, now())).await;
+        Box::pin(needed::pin(current, &sidecar, &mut history.needed_backup, now())).await;
     }
     if may_change
         && let Err(error) = Box::pin(announcement::send(&backup_context, current, &backups)).await

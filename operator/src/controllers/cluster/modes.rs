@@ -3,7 +3,7 @@
 use kube::runtime::reflector::ObjectRef;
 use planner::TlsMode;
 
-use crate::apply::modes::record;
+use crate::apply::mode_record;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, decide};
 use crate::error::Error;
@@ -26,15 +26,15 @@ pub async fn update(
     history: &mut History,
 ) -> Result<bool, Error> {
     let Decision { cluster, current, .. } = decided;
-    if Box::pin(record::remove_approval(&ctx.client, cluster, current)).await? {
+    if Box::pin(mode_record::remove_approval(&ctx.client, cluster, current)).await? {
         return Ok(true);
     }
-    if record::due(cluster, current).is_none() {
+    if mode_record::due(cluster, current).is_none() {
         return Ok(false);
     }
     let fresh = Box::pin(decide(key, ctx, ReadFrom::Fresh, history)).await?;
     let Some(Decision { cluster, current, .. }) = &fresh else { return Ok(false) };
-    let Some(due) = record::due(cluster, current) else { return Ok(false) };
-    Box::pin(record::write(&ctx.client, cluster, current, due)).await?;
+    let Some(due) = mode_record::due(cluster, current) else { return Ok(false) };
+    Box::pin(mode_record::write(&ctx.client, cluster, current, due)).await?;
     Ok(true)
 }

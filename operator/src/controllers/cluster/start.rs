@@ -8,24 +8,18 @@ use crate::controllers::decision::Decision;
 use crate::error::Error;
 use crate::k8s::cluster_status;
 use crate::k8s::events::ClusterEvent;
-use crate::observe::history::History;
 
 /// Records and reports what the search for a backup has found. Returns whether the status was written. The write fails
 /// if the Cluster has changed since the check.
-pub async fn record(
-    decided: &Decision,
-    ctx: &Context,
-    history: &mut History,
-) -> Result<bool, Error> {
-    let cluster = &decided.current.cluster;
+pub async fn record(decided: &Decision, ctx: &Context) -> Result<bool, Error> {
+    let (cluster, check) = (&decided.current.cluster, &decided.answers.start);
     let begins = matches!(decided.plan.step, Some(Step::SaveRecord(RecordChange::Restore(_))));
-    if begins && !history.start.warnings.is_empty() {
-        let note = history.start.warnings.join("; ");
+    if begins && !check.warnings.is_empty() {
+        let note = check.warnings.join("; ");
         let event = ClusterEvent { warning: true, reason: "RestoreDiffers", note, pod: None };
         ctx.event_recorder.publish(cluster.as_ref(), &[event]).await;
     }
-    let (record, version) = (history.start.record.take(), history.start.version.take());
-    let tls = history.start.tls.take();
+    let (record, version, tls) = (check.record.clone(), check.version.clone(), check.tls);
     if record.is_none() && version.is_none() && tls.is_none() || decided.cluster.desired.paused {
         return Ok(false);
     }
@@ -39,6 +33,6 @@ pub async fn record(
     }
     status.current_version = version.or(status.current_version.take());
     let written = Box::pin(cluster_status::write(&ctx.client, cluster, status)).await?;
-    ctx.event_recorder.publish(written.as_ref(), history.start.event.as_slice()).await;
+    ctx.event_recorder.publish(written.as_ref(), check.event.as_slice()).await;
     Ok(true)
 }

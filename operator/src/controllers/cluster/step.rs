@@ -20,7 +20,7 @@ use crate::k8s::is_namespace_ending;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::metrics::{StepResult, step_name};
 use crate::observe::history::History;
-use crate::observe::refused_pods::{NEW_MEMBER, member_key};
+use crate::observe::members::refused_pods::{NEW_MEMBER, member_key};
 use crate::status::outcome::StepOutcome;
 
 /// Takes the planned step, if a fresh read confirms it.
@@ -61,6 +61,7 @@ pub async fn take(
         raft_snapshots: &mut history.raft_snapshots,
         sidecar,
         current: &decided.current,
+        answers: &decided.answers,
         object: Arc::clone(&decided.current.cluster),
     };
     let (attempt, object) = Box::pin(runner.act(&step)).await;

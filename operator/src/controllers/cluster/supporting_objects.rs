@@ -2,11 +2,13 @@
 
 use planner::Phase;
 
-use crate::apply::{foreign_data, image_pull, objects, pod_metadata, restore_source, volume_sizes};
+use crate::apply::restore_server::RestoreServer;
+use crate::apply::{foreign_data, image_pull, objects, pod_metadata, volume_sizes};
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context};
 use crate::error::Error;
+use crate::inquire::restore_source::server::{self, Wanted};
 use crate::observe::history::History;
 use crate::observe::name_clash;
 
@@ -15,11 +17,12 @@ use crate::observe::name_clash;
 pub async fn apply(decided: &Decision, ctx: &Context, history: &mut History) -> Result<(), Error> {
     if decided.plan.phase != Phase::Paused && decided.cluster.blocked().is_none() {
         // Also if no backup was found: the spec may name another store by now.
-        Box::pin(restore_source::server::apply(
-            &decided.current,
-            &backup_context(&decided.cluster, ctx),
-        ))
-        .await?;
+        let backups = &backup_context(&decided.cluster, ctx);
+        match Box::pin(server::wanted(&decided.current, backups)).await? {
+            Wanted::Serving(query) => Box::pin(RestoreServer { backups }.apply(&query)).await?,
+            Wanted::Gone => RestoreServer { backups }.remove().await?,
+            Wanted::Unchanged => {}
+        }
     }
     // Clients reach a cluster that serves, whatever the user has to fix.
     let is_failed = decided.plan.phase == Phase::Failed && !decided.current.observed.has_served();

@@ -21,7 +21,9 @@ use crate::k8s::watches::ReadFrom;
 use crate::k8s::{cluster_status, finalizer};
 use crate::observe::etcd::EtcdState;
 use crate::observe::history::History;
-use crate::observe::{copy_source, old_members, owned_pods, record};
+use crate::observe::old_cluster::{copy_source, old_members};
+use crate::observe::owned_pods;
+use crate::observe::record;
 
 /// After this time the deletion no longer waits for etcd.
 const TIMEOUT: SignedDuration = SignedDuration::from_mins(1);

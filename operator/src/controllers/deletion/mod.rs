@@ -44,7 +44,7 @@ use crate::k8s::with_timeout;
 use crate::observe::history::History;
 use crate::sidecar::client::SidecarClient;
 use crate::spec::backup::ValidatedBackup;
-use crate::spec::{ValidatedCluster, backup, store_url, validate};
+use crate::spec::{Effective, Spec, backup, store_url};
 
 /// How long one reconcile waits for the sidecar. A longer wait would delay the end of the process.
 const WAIT: Duration = Duration::from_secs(5);
@@ -79,7 +79,7 @@ pub async fn reconcile(
         Ok(task) => task,
         Err(event) => return release(&cluster, event, false, ctx).await,
     };
-    let validated = validate(&cluster);
+    let validated = Effective::without_members(Spec::validate(&cluster));
     let deletion = Deletion { ctx, cluster: &cluster, validated: &validated, backup: &backup };
     Box::pin(deletion.reconcile(task)).await
 }
@@ -177,7 +177,7 @@ fn recorded(cluster: &Cluster) -> Option<FinalBackupStatus> {
 struct Deletion<'a> {
     ctx: &'a Context,
     cluster: &'a Cluster,
-    validated: &'a ValidatedCluster,
+    validated: &'a Effective,
     backup: &'a ValidatedBackup,
 }
 

@@ -11,7 +11,7 @@ use planner::{OrderRetry, OrderStep};
 
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::seconds;
-use crate::observe::backups;
+use crate::observe::backups::archive;
 
 /// After this time without progress a deletion no longer waits for the sidecar.
 pub const TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -84,7 +84,7 @@ pub fn next(
     let until = latest.last_progress.0.checked_add(TIMEOUT).ok();
     let retry = OrderRetry { after: Some(SignedDuration::ZERO), until };
     let order = match answer {
-        SidecarAnswer::Order(order) => Some(backups::order_state(order)),
+        SidecarAnswer::Order(order) => Some(archive::order_state(order)),
         _ => None,
     };
     match OrderStep::next(order.as_ref(), &retry, now) {

@@ -97,7 +97,7 @@ async fn start_sidecar(table: &FakeApiServer, answers: Answers) -> FakeSidecar {
         (code, body.to_string())
     });
     let object: Cluster = serde_json::from_value(deleted(&keeps(), None)).unwrap();
-    let cluster = validate(&object);
+    let cluster = crate::spec::validate(&object);
     let mut service = service::service(&cluster, &SidecarMode::backup(&cluster));
     service.spec.as_mut().unwrap().cluster_ip = Some(ip.to_string());
     table.put(SERVICE, serde_json::to_value(&service).unwrap());
@@ -158,7 +158,7 @@ pub(crate) fn context(client: kube::Client, caches: Caches) -> Context {
         restores_with_etcdutl: false,
         certificates: cache::CertificateCache::for_tests(),
         backup: BackupMemory::new(defaults, watches),
-        moves: crate::observe::move_turns::MoveTurns::default(),
+        moves: crate::observe::placement::move_turns::MoveTurns::default(),
         drills: crate::apply::drill::turns::Turns::new(2),
         started: clock::now(),
         metrics: Metrics::register(registry.registry()),

@@ -19,7 +19,7 @@ use crate::k8s::events::ClusterEvent;
 use crate::k8s::finalizer;
 use crate::k8s::objects::Objects;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
-use crate::observe::volumes::{MemberVolumes, labelled};
+use crate::observe::pods::volumes::{MemberVolumes, labelled};
 
 /// The members' claims that are not being deleted yet.
 pub async fn read(cluster: &impl ResourceExt, ctx: &Context) -> Result<MemberVolumes, Error> {

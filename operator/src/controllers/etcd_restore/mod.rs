@@ -12,18 +12,18 @@ use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 
-use crate::apply::restore_source::check::{CheckError, check};
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::backup_context;
 use crate::controllers::etcd_restore::next_step::{RestoreStep, next, with_phase};
 use crate::error::Error;
+use crate::inquire::restore_source::check::{CheckError, check};
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::is_namespace_ending;
 use crate::k8s::objects::Objects;
 use crate::k8s::watches::GuardedRestore;
-use crate::observe::in_place::next_in_line;
-use crate::spec::{in_place, validate};
+use crate::observe::backups::in_place::next_in_line;
+use crate::spec::{Effective, Spec, in_place};
 use crate::status::ready;
 
 /// The progress comes from the cache of clusters, so looking often costs no call.
@@ -77,7 +77,7 @@ async fn checked(
     status: EtcdRestoreStatus,
     ctx: &Context,
 ) -> EtcdRestoreStatus {
-    let validated = validate(cluster);
+    let validated = Effective::without_members(Spec::validate(cluster));
     match check(cluster, request, &backup_context(&validated, ctx), now()).await {
         Ok(data) => {
             let message = format!(

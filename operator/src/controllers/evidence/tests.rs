@@ -8,7 +8,7 @@ use super::*;
 use crate::controllers::deletion::tests::context;
 use crate::k8s::fake_api_server::FakeApiServer;
 use crate::k8s::watches::Caches;
-use crate::observe::member_answer::{MemberAnswer, leader_status};
+use crate::observe::etcd::member_answer::{MemberAnswer, leader_status};
 use crate::observe::state::fixture::state;
 
 const PODS: &str = "/api/v1/namespaces/shop/pods";

@@ -6,7 +6,7 @@ use etcd::{AlarmKind, Member, MemberList, MemberStatus};
 use planner::RunningCluster;
 use planner::version::{LOWEST, Version};
 
-use crate::observe::member_answer::OldMemberAnswer;
+use crate::observe::etcd::member_answer::OldMemberAnswer;
 
 /// A running etcd cluster all of whose members answer, with the version of each.
 pub(super) struct AnsweringCluster<'a> {

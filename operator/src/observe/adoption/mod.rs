@@ -3,8 +3,11 @@
 //! Each sentence says what to do. The check is repeated until nothing is wrong.
 
 mod health;
+pub mod migration;
+pub mod old_etcd;
 mod owners;
 mod peers;
+pub mod replaced_stateful_set;
 mod tokens;
 
 use api::names::objects;
@@ -20,17 +23,17 @@ use self::peers::{fits, has_room, is_reached, peer_certificate};
 use crate::k8s::objects::Objects;
 use crate::k8s::owner::{is_orphan, is_owned};
 use crate::k8s::watches::Caches;
-use crate::observe::adoption_obstacle::Obstacle;
-use crate::observe::copy_source::{CopySource, frozen};
+use crate::observe::old_cluster::copy_source::{CopySource, frozen};
+use crate::observe::old_cluster::obstacle::Obstacle;
 use crate::observe::state::ClusterState;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::migration::freezes;
 
 /// The running etcd cluster, or why it cannot be taken over. None if the spec names none, or the Cluster has served.
 pub async fn find(
     client: &Client,
     current: &ClusterState,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     caches: &Caches,
 ) -> Option<Result<RunningCluster, Obstacle>> {
     if current.observed.has_served() {
@@ -50,7 +53,7 @@ async fn to_copy(
     source: &CopySource,
     client: &Client,
     current: &ClusterState,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     caches: &Caches,
 ) -> Result<RunningCluster, Obstacle> {
     // By its ID, since a Cluster in another Kubernetes may have the name of one in this.
@@ -74,7 +77,7 @@ async fn to_copy(
 }
 
 /// Checks that the name of the Service for clients is free. That Service is created only after the first change.
-async fn has_client_service(client: &Client, cluster: &ValidatedCluster) -> Result<(), Obstacle> {
+async fn has_client_service(client: &Client, cluster: &Effective) -> Result<(), Obstacle> {
     let name = objects::client_service(&cluster.name.name);
     let services = Objects::<Service>::new(client, &cluster.name.namespace);
     let found = services.get(&name, "reading the Service for clients").await;
@@ -93,7 +96,7 @@ async fn has_client_service(client: &Client, cluster: &ValidatedCluster) -> Resu
 async fn to_join(
     client: &Client,
     current: &ClusterState,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     caches: &Caches,
 ) -> Result<RunningCluster, Obstacle> {
     let found = found(&current.etcd.old, current.etcd.list.as_ref().map(|(list, _)| list))?;

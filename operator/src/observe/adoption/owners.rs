@@ -11,8 +11,8 @@ use planner::names::ClusterName;
 
 use super::{health::AnsweringCluster, peers::connect};
 use crate::k8s::watches::{Caches, GuardedCluster};
-use crate::observe::old_members::{is_own, without_slash};
-use crate::spec::ValidatedCluster;
+use crate::observe::old_cluster::old_members::{is_own, without_slash};
+use crate::spec::Effective;
 
 /// Checks that no other Cluster manages these members, and that their names are not those of new members.
 pub(super) fn is_free(
@@ -51,7 +51,7 @@ pub(super) fn owned(
 /// The other Cluster whose status names this etcd cluster.
 pub(super) fn owner(
     list: &MemberList,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     caches: &Caches,
 ) -> Option<ClusterName> {
     let id = list.cluster_id.to_string();

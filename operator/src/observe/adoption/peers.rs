@@ -11,10 +11,10 @@ use tokio::time::timeout;
 use super::health::AnsweringCluster;
 use crate::certificates::check::readable;
 use crate::certificates::secrets::{SecretContent, read as read_secret};
-use crate::observe::adoption_obstacle::Obstacle;
-use crate::observe::short_names;
+use crate::observe::etcd::short_names;
+use crate::observe::old_cluster::obstacle::Obstacle;
 use crate::observe::state::ClusterState;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::tls::CertificateRole;
 
 /// Time for a connection to the peer port of a member.
@@ -23,7 +23,7 @@ const CONNECT: Duration = Duration::from_secs(2);
 /// Checks that new members can talk to these, and have room for their data.
 pub(super) fn fits(
     found: &AnsweringCluster<'_>,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     tls: Option<&TlsPolicy>,
 ) -> Result<(), String> {
     for (member, _) in &found.members {
@@ -51,7 +51,7 @@ pub(super) fn fits(
     has_room(found.size, cluster)
 }
 
-pub(super) fn has_room(size: u64, cluster: &ValidatedCluster) -> Result<(), String> {
+pub(super) fn has_room(size: u64, cluster: &Effective) -> Result<(), String> {
     let quota = cluster.etcd.settings().quota_backend_bytes;
     if size >= quota {
         return Err(format!(
@@ -75,7 +75,7 @@ fn is_loopback(url: &str) -> bool {
 pub(super) async fn peer_certificate(
     client: &Client,
     current: &ClusterState,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
 ) -> Result<Option<Tls>, Obstacle> {
     let of_user = current.cluster.spec.enabled_tls().and_then(|tls| tls.static_tls.as_ref());
     let Some(name) = of_user.and_then(|it| it.member.as_ref()?.peer_secret.as_ref()) else {

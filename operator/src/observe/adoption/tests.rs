@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::*;
 use crate::observe::etcd::EtcdState;
-use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer, leader_status};
+use crate::observe::etcd::member_answer::{MemberAnswer, OldMemberAnswer, leader_status};
 use crate::spec::validate;
 
 fn member(id: u64) -> Member {
@@ -44,7 +44,7 @@ fn answer(status: Result<MemberStatus, etcd::Error>) -> OldMemberAnswer {
     OldMemberAnswer { url, answer: MemberAnswer { client: None, status } }
 }
 
-fn cluster(spec: &serde_json::Value) -> ValidatedCluster {
+fn cluster(spec: &serde_json::Value) -> Effective {
     let mut all = json!({"size": 3, "adopt": {"endpoints": ["http://etcd-0:2379"]}});
     all.as_object_mut().unwrap().extend(spec.as_object().unwrap().clone());
     let cluster = serde_json::from_value(json!({

@@ -7,7 +7,7 @@ use etcd::Token;
 use kube::Client;
 
 use crate::certificates::token_key::TokenKey;
-use crate::observe::adoption_obstacle::Obstacle;
+use crate::observe::old_cluster::obstacle::Obstacle;
 use crate::observe::state::ClusterState;
 
 const OR_COPY: &str = "or use spec.adopt.mode: Copy";

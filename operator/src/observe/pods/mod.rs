@@ -1,11 +1,17 @@
 //! A member's pod in the form that the planner reads.
 
+pub mod containers;
 pub mod dns;
+pub mod etcd_container;
+pub mod etcd_log;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod foreign_data;
+pub mod kubelet_message;
+pub mod pod_image;
 pub mod restore;
 pub mod state;
+pub mod volumes;
 
 use api::names::{annotations, labels};
 use k8s_openapi::api::core::v1::Pod;
@@ -17,9 +23,9 @@ use planner::{ImageChange, NodeState, PodRole, PodState};
 use crate::k8s::containers::ETCD_CONTAINER;
 use crate::k8s::containers::never_ran;
 use crate::k8s::owner::is_owned;
-use crate::observe::pod_image::desired_image;
-use crate::observe::pod_image::image_change;
-use crate::observe::volumes::is_unscheduled;
+use crate::observe::pods::pod_image::desired_image;
+use crate::observe::pods::pod_image::image_change;
+use crate::observe::pods::volumes::is_unscheduled;
 
 /// Reads a pod.
 pub fn read(pod: &Pod, name: &ClusterName, node: NodeState, published: bool) -> planner::MemberPod {

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, Conta
 use planner::PodState;
 
 use crate::k8s::containers::{RESTORE_CONTAINER, container};
-use crate::observe::kubelet_message::why_waiting;
+use crate::observe::pods::kubelet_message::why_waiting;
 
 /// The pod's state until its data is restored; none after that.
 ///

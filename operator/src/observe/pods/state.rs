@@ -7,8 +7,8 @@ use planner::PodState;
 use crate::k8s::containers::{
     CRASH_LOOP, ETCD_CONTAINER, GUARD_CONTAINER, PULL_CONTAINER, RESTORE_CONTAINER, container,
 };
-use crate::observe::kubelet_message::why_waiting;
-use crate::observe::pod_image::image_change;
+use crate::observe::pods::kubelet_message::why_waiting;
+use crate::observe::pods::pod_image::image_change;
 use crate::observe::pods::{foreign_data, restore};
 use crate::observe::scheduler_message::without_preemption;
 

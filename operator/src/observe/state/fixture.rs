@@ -19,7 +19,7 @@ pub fn state(spec: &Value, status: &Value) -> ClusterState {
     let metadata = json!({"name": "kv", "namespace": "shop", "uid": "u-1", "generation": 5});
     let cluster = json!({"metadata": metadata, "spec": spec, "status": status});
     let cluster: Cluster = serde_json::from_value(cluster).unwrap();
-    let name = validate(&cluster).name;
+    let name = validate(&cluster).followed.name;
     let record = record::read(&cluster, &name, &Nodes::of(&[] as &[Node]));
     ClusterState {
         cluster: Arc::new(cluster),
@@ -30,14 +30,7 @@ pub fn state(spec: &Value, status: &Value) -> ClusterState {
         etcd: EtcdState::default(),
         copied: None,
         observed: Observed { record, ..Observed::default() },
-        chosen: None,
         restore_request: None,
-        preflight: planner::Preflight::default(),
-        healing: planner::Healing::default(),
-        replication: BTreeMap::new(),
-        downtimes: Vec::new(),
-        drained: [].into(),
-        move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::default(),
     }
 }

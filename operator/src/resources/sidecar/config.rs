@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use crate::resources::metadata;
 use crate::resources::sidecar::CONFIG_KEY;
 use crate::resources::sidecar::mode::SidecarMode;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::certificate_names::of_any;
 use crate::spec::modes::recorded;
@@ -24,7 +24,7 @@ use crate::spec::provenance;
 /// announces a recovered cluster to the running sidecar.
 pub fn config_map(
     object: &Cluster,
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     backup: &ValidatedBackup,
 ) -> (ConfigMap, String) {
     let (id, is_another) = etcd_cluster_id(object);
@@ -58,7 +58,7 @@ pub fn config_map(
 
 /// The spec for a rebuild, without changes that have not taken effect. With untried certificates or volumes the rebuilt
 /// cluster might not start, and with an unapproved `Allow` it would be open.
-fn saved_spec(object: &Cluster, cluster: &ValidatedCluster) -> ClusterSpec {
+fn saved_spec(object: &Cluster, cluster: &Effective) -> ClusterSpec {
     let mut spec = object.effective_spec();
     if recorded(object).is_some_and(|modes| !modes.has_volumes) {
         spec.storage = Some(StoragePolicy::disabled());
@@ -74,7 +74,7 @@ fn saved_spec(object: &Cluster, cluster: &ValidatedCluster) -> ClusterSpec {
 
 /// The same as [`config_map`] for the restore server, which reads the backups of the cluster `source`.
 pub fn restore_config_map(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     mode: &SidecarMode,
     source: ClusterIdentity,
     place: &ValidatedBackup,
@@ -97,7 +97,7 @@ pub fn restore_config_map(
     (map(cluster, mode, &config), hash)
 }
 
-fn map(cluster: &ValidatedCluster, mode: &SidecarMode, config: &SidecarConfig) -> ConfigMap {
+fn map(cluster: &Effective, mode: &SidecarMode, config: &SidecarConfig) -> ConfigMap {
     ConfigMap {
         metadata: metadata(cluster, mode.name.clone()),
         data: Some([(CONFIG_KEY.to_owned(), text(config))].into()),
@@ -107,7 +107,7 @@ fn map(cluster: &ValidatedCluster, mode: &SidecarMode, config: &SidecarConfig) -
 
 /// The headless Service leads to members also without a quorum. But after a recovery, DNS answers for 30 seconds with
 /// the addresses of the lost members, while the address of the Service for clients stays the same.
-fn endpoints(cluster: &ValidatedCluster, is_recovered: bool) -> Vec<String> {
+fn endpoints(cluster: &Effective, is_recovered: bool) -> Vec<String> {
     let (name, namespace) = (&cluster.name.name, &cluster.name.namespace);
     let scheme = cluster.client_tls().clients;
     let url = |service| scheme.url(&format!("{service}.{namespace}.svc"), ports::CLIENT);

@@ -17,7 +17,7 @@ use crate::resources::pod_settings::{common_spec, with_quick_eviction};
 use crate::resources::sidecar::mode::SidecarMode;
 use crate::resources::sidecar::{container, volumes};
 use crate::resources::{merged, metadata};
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::pod_template::hash;
 
@@ -55,7 +55,7 @@ impl RestartTriggers {
 /// An annotation holds the hash of the template. A comparison with the existing object shows only what was added to the
 /// template, and not what was removed.
 pub fn deployment(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     mode: &SidecarMode,
     backup: &ValidatedBackup,
     triggers: &RestartTriggers,
@@ -133,12 +133,7 @@ fn strategy(backup: &ValidatedBackup) -> DeploymentStrategy {
 
 /// The pod may run on the same nodes as the members. Their rules about other pods do not apply to it: with three members
 /// that keep apart there may be no fourth node.
-fn pod(
-    cluster: &ValidatedCluster,
-    mode: &SidecarMode,
-    backup: &ValidatedBackup,
-    image: &str,
-) -> PodSpec {
+fn pod(cluster: &Effective, mode: &SidecarMode, backup: &ValidatedBackup, image: &str) -> PodSpec {
     let policy = &cluster.pod;
     let (common, account) = (common_spec(policy), backup.policy.service_account_name.clone());
     let selector = (!policy.node_selector.is_empty()).then(|| policy.node_selector.clone());

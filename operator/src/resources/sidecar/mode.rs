@@ -12,7 +12,7 @@ use k8s_openapi::api::core::v1::{PodAffinity, PodAffinityTerm, WeightedPodAffini
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use crate::resources::pre_stop;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::restore::CopiedEtcd;
 use crate::spec::store_proxy::StoreProxy;
@@ -87,7 +87,7 @@ pub struct SourceVolume<'a> {
 
 impl SidecarMode {
     /// The cluster's own sidecar.
-    pub fn backup(cluster: &ValidatedCluster) -> Self {
+    pub fn backup(cluster: &Effective) -> Self {
         let (name, uid) = (&cluster.name.name, &cluster.uid);
         Self {
             name: objects::backup_sidecar(name),
@@ -112,7 +112,7 @@ impl SidecarMode {
     }
 
     /// The restore server. It writes one thing to a volume: notes that keep the backups that it reads from being pruned.
-    pub fn restore(cluster: &ValidatedCluster, volume: Option<&SourceVolume<'_>>) -> Self {
+    pub fn restore(cluster: &Effective, volume: Option<&SourceVolume<'_>>) -> Self {
         let (name, uid) = (&cluster.name.name, &cluster.uid);
         Self {
             name: objects::restore_reader(name),
@@ -135,7 +135,7 @@ impl SidecarMode {
     }
 
     /// The restore server that has only a copy of a running etcd.
-    pub fn copy(cluster: &ValidatedCluster, copied: &CopiedEtcd) -> Self {
+    pub fn copy(cluster: &Effective, copied: &CopiedEtcd) -> Self {
         Self {
             etcd: copied.tls.clone(),
             copied: copied.endpoints.clone(),

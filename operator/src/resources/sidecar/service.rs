@@ -7,11 +7,11 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use crate::resources::metadata;
 use crate::resources::services::IP_FAMILY_POLICY;
 use crate::resources::sidecar::mode::SidecarMode;
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 
 /// The Service of a sidecar. It leads only to a pod that is ready: beside it there may be another one that is being
 /// deleted, or whose node does not answer.
-pub fn service(cluster: &ValidatedCluster, mode: &SidecarMode) -> Service {
+pub fn service(cluster: &Effective, mode: &SidecarMode) -> Service {
     let port = ServicePort {
         name: Some("backup-service".into()),
         port: i32::from(ports::SIDECAR),

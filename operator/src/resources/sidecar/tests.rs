@@ -13,7 +13,7 @@ use crate::spec::backup::{Credentials, ValidatedBackup};
 use crate::spec::backup_defaults::{BackupDefaults, DefaultBucket, VolumeProvisioner};
 use crate::spec::store_access::{CaSource, CredentialKeys, StoreAccess};
 use crate::spec::store_proxy::StoreProxy;
-use crate::spec::{ValidatedCluster, backup, validate};
+use crate::spec::{Effective, backup, validate};
 
 fn object(backup: &Value) -> Cluster {
     serde_json::from_value(json!({
@@ -50,7 +50,7 @@ fn in_s3() -> Value {
     }})
 }
 
-fn read(backup: &Value) -> (Cluster, ValidatedCluster, ValidatedBackup) {
+fn read(backup: &Value) -> (Cluster, Effective, ValidatedBackup) {
     let defaults = BackupDefaults {
         namespace: "ops".into(),
         sidecar_image: "sidecar:1".into(),
@@ -83,7 +83,7 @@ fn versions(credentials: Option<&str>) -> RestartTriggers {
 
 /// With the operator's amounts.
 fn sidecar(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     backup: &ValidatedBackup,
     versions: &RestartTriggers,
 ) -> Deployment {
@@ -98,7 +98,7 @@ fn source() -> ClusterIdentity {
 
 /// The restore server for backups on a volume, or elsewhere.
 fn restore_server(
-    cluster: &ValidatedCluster,
+    cluster: &Effective,
     backup: &ValidatedBackup,
     volume: Option<&SourceVolume<'_>>,
 ) -> (ConfigMap, Service, Deployment) {
@@ -241,7 +241,7 @@ fn both_sidecars_have_the_service_account_and_resources_of_the_policy() {
 #[test]
 fn a_deployment_tells_that_something_was_taken_out_of_the_spec() {
     let (_, mut cluster, backup) = read(&on_volume());
-    let notes = |cluster: &ValidatedCluster, amounts| {
+    let notes = |cluster: &Effective, amounts| {
         let mode = SidecarMode::backup(cluster);
         let deployed = deployment(cluster, &mode, &backup, &versions(None), "sidecar:1", amounts);
         deployed.metadata.annotations.unwrap()

@@ -7,11 +7,11 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use crate::spec::ValidatedCluster;
+use crate::spec::Effective;
 use crate::spec::backup::BackupVolume;
 
 /// The `PersistentVolumeClaim` for a volume of that size.
-pub fn claim(cluster: &ValidatedCluster, volume: &BackupVolume) -> PersistentVolumeClaim {
+pub fn claim(cluster: &Effective, volume: &BackupVolume) -> PersistentVolumeClaim {
     let storage = Quantity(format!("{}Mi", volume.mebibytes));
     PersistentVolumeClaim {
         metadata: ObjectMeta {

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::case::deadline;
 use crate::k8s::seconds;
-use crate::observe::divergence::RUNBOOK;
+use crate::observe::backups::divergence::RUNBOOK;
 use crate::sidecar::state::BackupState;
 use crate::spec::backup::ValidatedBackup;
 

@@ -6,9 +6,9 @@ use api::names::condition::{READY, RECONCILING, STALLED, STORAGE_READY, TLS_READ
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Pod;
 use planner::{
-    Archive, Circumstances, Exception, ImageChange, MaintenanceTask, Member, MemberPod,
-    MemberRevision, Members, Membership, NodeState, OldMembers, OrderState, Outage, Phase, PodRole,
-    PodState, Prospect, RecordedMember, Rollout, RunningTask, plan, prospects,
+    Archive, Exception, ImageChange, Input, MaintenanceTask, Member, MemberPod, MemberRevision,
+    Members, Membership, NodeState, OldMembers, OrderState, Outage, Phase, PodRole, PodState,
+    Prospect, RecordedMember, Rollout, RunningTask, plan,
 };
 use serde_json::{from_value, json};
 
@@ -102,7 +102,12 @@ impl Reconciled {
 
     /// Lets the planner decide, for an outage that began at minute 0.
     fn planned(mut self, is_replicated: bool, minute: i64) -> Self {
-        let mut all = Circumstances::default();
+        let mut all = Input {
+            desired: self.cluster.desired.clone(),
+            observed: self.current.observed.clone(),
+            now: at(minute),
+            ..Input::default()
+        };
         all.healing.outages.insert(
             SICK,
             Outage {
@@ -113,9 +118,7 @@ impl Reconciled {
                 is_replicated,
             },
         );
-        let (desired, observed) = (&self.cluster.desired, &self.current.observed);
-        self.plan = plan(desired, observed, &all, at(minute));
-        self.prospects = prospects(desired, observed, &all, at(minute));
+        self.plan = plan(&all);
         self
     }
 }
@@ -184,7 +187,11 @@ fn each_exception_sets_stalled_and_a_pause_does_not() {
         let mut operator = Operator::default();
         for minute in 0..20 {
             let (found, stalls_at) = kept_for(exception, minute);
-            assert!(found.prospects.contains(&Prospect::Kept(exception)), "{:?}", found.prospects);
+            assert!(
+                found.plan.prospects.contains(&Prospect::Kept(exception)),
+                "{:?}",
+                found.plan.prospects
+            );
             let is_stalled = operator.stalls(&found, minute);
             assert_eq!(is_stalled, minute >= stalls_at, "{exception:?} at {minute}");
         }
@@ -219,7 +226,7 @@ fn the_ten_minutes_begin_when_a_known_wait_ends_unless_something_else_is_missing
         found.cluster.desired.replace_after = SignedDuration::from_mins(60);
         found.planned(false, minute)
     };
-    assert_eq!(waiting(59).prospects, [Prospect::ReplacedAt(at(60))]);
+    assert_eq!(waiting(59).plan.prospects, [Prospect::ReplacedAt(at(60))]);
     assert_eq!(first_stall(waiting), Some(69));
 
     let beside_a_problem = |minute| {
@@ -235,7 +242,7 @@ fn the_ten_minutes_begin_when_a_known_wait_ends_unless_something_else_is_missing
     ] {
         let with = |_| {
             let mut found = waiting(0);
-            found.prospects.clone_from(&others);
+            found.plan.prospects.clone_from(&others);
             found
         };
         assert_eq!(first_stall(with), expected, "{others:?}");
@@ -278,7 +285,7 @@ fn a_catch_up_holds_the_clock_for_as_long_as_it_moves() {
     let learning = || Reconciled::with_sick_member(running_pod().state).planned(true, 0);
     let receiving = |minute: i64| {
         let mut found = learning();
-        found.current.replication.insert(SICK, 1 + u64::from(count(minute.min(45))));
+        found.answers.repairs.replication.insert(SICK, 1 + u64::from(count(minute.min(45))));
         found
     };
     assert_eq!(first_stall(receiving), Some(55));
@@ -348,7 +355,7 @@ fn an_adoption_may_wait_for_the_removal_of_its_old_members_but_not_for_its_new_o
         found.cluster.desired.adopts = Some(old);
         found.current.observed.record.old_members = [(9, "old".to_owned())].into();
         let found = found.planned(true, 0);
-        assert!(found.prospects.contains(&Prospect::Kept(Exception::Unmanaged)));
+        assert!(found.plan.prospects.contains(&Prospect::Kept(Exception::Unmanaged)));
         found
     };
     assert_eq!(first_stall(|_| adopting(OldMembers::Stay, true)), None);

@@ -12,17 +12,17 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use planner::{
-    Archive, FailedTemplate, Image, MemberRevision, Membership, Phase, Plan, Prospect, Record,
-    Requeue, RestoreSource, Rollout, Unschedulable,
+    Archive, FailedTemplate, Image, MemberRevision, Membership, Phase, Plan, Record, Requeue,
+    RestoreSource, Rollout, Unschedulable,
 };
 use serde_json::{from_value, json};
 
 use self::Fact::{Backups, Blocker, Planned, Problem, RolledBack};
 use super::{find, with_only_cause, with_ready};
-use crate::observe::adoption_obstacle::Obstacle;
+use crate::observe::old_cluster::obstacle::Obstacle;
 use crate::observe::progress_clock::ProgressClock;
 use crate::observe::state::ClusterState;
-use crate::spec::{SpecProblem, ValidatedCluster, validate};
+use crate::spec::{Effective, SpecProblem, validate};
 use crate::status::alarms::tests::current;
 use crate::status::causes::Need::{self, Arrival, User, Work};
 use crate::status::causes::{Cause, Situation};
@@ -143,16 +143,15 @@ pub(super) fn rollout(to: &str) -> Rollout {
 
 /// What one reconcile has found.
 pub(super) struct Reconciled {
-    pub(super) cluster: ValidatedCluster,
+    pub(super) cluster: Effective,
     pub(super) current: ClusterState,
     pub(super) plan: Plan,
-    pub(super) prospects: Vec<Prospect>,
+    pub(super) answers: crate::observe::answers::Answers,
     pub(super) missing_service: Option<&'static str>,
     pub(super) copying_pods: Vec<Arc<Pod>>,
     is_refused: bool,
     is_ruled_out: bool,
     must_choose_history: bool,
-    adoption_obstacle: Option<Obstacle>,
     backups: Option<&'static str>,
 }
 
@@ -168,16 +167,17 @@ impl Reconciled {
                 message: String::new(),
                 step: None,
                 image_to_pull: None,
+                prospects: Vec::new(),
+                must_stay: [].into(),
                 question: None,
                 requeue,
             },
-            prospects: Vec::new(),
+            answers: crate::observe::answers::Answers::default(),
             missing_service: None,
             copying_pods: Vec::new(),
             is_refused: false,
             is_ruled_out: false,
             must_choose_history: false,
-            adoption_obstacle: None,
             backups: None,
         };
         for &fact in facts {
@@ -207,9 +207,8 @@ impl Reconciled {
             current,
             plan,
             must_choose_history: self.must_choose_history,
-            adoption_obstacle: self.adoption_obstacle.as_ref(),
+            answers: &self.answers,
             is_ruled_out: self.is_ruled_out,
-            prospects: &self.prospects,
             missing_service: self.missing_service,
             sidecar: None,
             copying_pods: &self.copying_pods,
@@ -266,11 +265,11 @@ impl Reconciled {
             }
             Detail::SilentStore => self.rebuild(RestoreSource::Unresolved(why)),
             Detail::SilentEtcd => {
-                self.adoption_obstacle = Some(Obstacle::Unavailable(why));
+                self.answers.running = Some(Err(Obstacle::Unavailable(why)));
                 self.rebuild(RestoreSource::None);
             }
             Detail::UnfitEtcd => {
-                self.adoption_obstacle = Some(Obstacle::Unfit(why));
+                self.answers.running = Some(Err(Obstacle::Unfit(why)));
                 self.rebuild(RestoreSource::None);
             }
             Detail::NoBackup => self.rebuild(RestoreSource::Missing(why)),
@@ -310,7 +309,7 @@ impl Reconciled {
         let Record { last_good_template, failed_template, .. } = observed.record.clone();
         observed.record = Record { last_good_template, failed_template, ..Record::default() };
         observed.membership = Membership::Unknown;
-        observed.source = source;
+        self.answers.source = source;
     }
 }
 

@@ -9,7 +9,7 @@ use crate::recovering::quorum_wait::wait_for_quorum;
 use crate::recovering::recovery;
 use crate::recovering::restore::context::RestoreContext;
 use crate::values::backups::{Archive, BackupRef};
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::node::NodeState;
 use crate::values::observed::{MemberPod, Observed};
 use crate::values::plan::{Phase, Plan, Requeue, Step};
@@ -22,8 +22,8 @@ pub(crate) fn delete_pod_without_data(
     restoring: RestoreContext<'_>,
     first_member: Option<u32>,
 ) -> Option<Plan> {
-    let RestoreContext { inputs, restore, .. } = restoring;
-    let Inputs { desired, observed, .. } = inputs;
+    let RestoreContext { input, restore, .. } = restoring;
+    let Input { desired, observed, .. } = input;
     let loss = QuorumLoss::of(desired, observed, restore.first);
     let is_survivor = |number| loss.survivors.iter().any(|survivor| survivor.number == number);
     let is_leftover = |number: u32, pod: &MemberPod| match restore.cause {
@@ -43,8 +43,8 @@ pub(crate) fn delete_pod_without_data(
 /// Takes the next step to remove the old members, or waits until that is safe. `None` once the restored member may be
 /// created.
 pub(crate) fn remove_old_members(restoring: RestoreContext<'_>) -> Option<Plan> {
-    let RestoreContext { inputs, restore, .. } = restoring;
-    let Inputs { desired, observed, .. } = inputs;
+    let RestoreContext { input, restore, .. } = restoring;
+    let Input { desired, observed, .. } = input;
     if restore.cause == RestoreCause::Manual {
         return finish_cleanup(restoring);
     }
@@ -66,10 +66,10 @@ pub(crate) fn remove_old_members(restoring: RestoreContext<'_>) -> Option<Plan> 
     let Some(saved) = restoring.saved.filter(holds_all_data) else {
         // No backup holds all of the survivors' data, so start over. A survivor came back, or a brief quorum has taken
         // writes.
-        return Some(recovery::begin(inputs, &loss));
+        return Some(recovery::begin(input, &loss));
     };
     if is_to_be_saved_again(observed, &loss, saved) {
-        return Some(recovery::begin(inputs, &loss));
+        return Some(recovery::begin(input, &loss));
     }
     Some(delete_survivor(restoring, &loss, saved))
 }
@@ -98,8 +98,8 @@ fn is_to_be_saved_again(observed: &Observed, loss: &QuorumLoss, saved: &BackupRe
 /// Deletes one survivor, or waits until that is safe. [`Step::DeletePod`] deletes its volume too. `saved` holds all
 /// data of the survivors that have a `position`.
 fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) -> Plan {
-    let inputs = restoring.inputs;
-    let Inputs { desired, observed, .. } = inputs;
+    let input = restoring.input;
+    let Input { desired, observed, .. } = input;
     let wait = |message| Plan::wait(Phase::Recovering, Requeue::Later, message);
     let staying = || loss.staying(observed);
     let unreachable =
@@ -109,7 +109,7 @@ fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &Bac
         return wait(format!(
             "recovering: newer data than backup {} may still exist, so nothing is deleted until {}",
             saved.id,
-            recovery::describe_awaited_members(inputs, loss, &unreachable)
+            recovery::describe_awaited_members(input, loss, &unreachable)
         ));
     }
     let Some(survivor) = staying().next() else {
@@ -137,17 +137,17 @@ fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &Bac
 /// Waits until the old pods are gone, and then deletes volumes without data. A pod whose node is gone is not awaited,
 /// because it no longer runs. `None` when nothing is left to do.
 fn finish_cleanup(restoring: RestoreContext<'_>) -> Option<Plan> {
-    let old = restoring.inputs.observed.pods.range(..restoring.restore.first);
+    let old = restoring.input.observed.pods.range(..restoring.restore.first);
     let mut leaving = old.filter(|(_, pod)| pod.node != NodeState::Gone);
     let Some((&number, _)) = leaving.next() else { return delete_empty_volume(restoring) };
-    let name = restoring.inputs.desired.cluster.member(number);
+    let name = restoring.input.desired.cluster.member(number);
     let message = format!("waiting until pod {name} is gone");
     Some(Plan::wait(restoring.phase(), Requeue::Soon, message))
 }
 
 /// Deletes a volume without data that no pod uses, also that of an earlier first member.
 fn delete_empty_volume(restoring: RestoreContext<'_>) -> Option<Plan> {
-    let Inputs { desired, observed, .. } = restoring.inputs;
+    let Input { desired, observed, .. } = restoring.input;
     // A recorded member's volume may have data before `holds` is set, but it counts as a survivor, and none is left by
     // now.
     let (&number, _) = observed.volumes.iter().find(|(number, volume)| {

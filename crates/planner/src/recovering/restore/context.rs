@@ -1,14 +1,14 @@
 //! What the steps of a restore depend on.
 
 use crate::values::backups::BackupRef;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::plan::Phase;
 use crate::values::record::{Restore, RestoreCause};
 
 /// A restore whose backup is recorded, with all observations.
 #[derive(Clone, Copy)]
 pub(crate) struct RestoreContext<'a> {
-    pub(crate) inputs: Inputs<'a>,
+    pub(crate) input: &'a Input,
     /// The restore as the status records it.
     pub(crate) restore: &'a Restore,
     /// The backup that is restored.

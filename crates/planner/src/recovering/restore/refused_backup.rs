@@ -14,8 +14,8 @@ use crate::values::record::{Restore, RestoreCause, RestoreStage};
 /// Records the next backup to try, or says why there is none. The pod `number` has refused the present one because of
 /// `why`. That pod stays until the next backup is recorded, since its status is the only trace of the failure.
 pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Plan {
-    let RestoreContext { inputs, restore, backup, saved, .. } = restoring;
-    let member = inputs.desired.cluster.member(number);
+    let RestoreContext { input, restore, backup, saved, .. } = restoring;
+    let member = input.desired.cluster.member(number);
     let message = format!("{member} refused backup {}: {why}", backup.id);
     if restore.cause == RestoreCause::Manual {
         return ask_for_another_backup(restoring, &message);
@@ -35,10 +35,10 @@ pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Pla
         "{message}; restoring {} instead (finished {}): later writes are lost unless a change log has them{}",
         next.id,
         next.finished,
-        unusable_backups::skipped_message(&restoring.inputs.observed.archive, Some(&next))
+        unusable_backups::skipped_message(&restoring.input.observed.archive, Some(&next))
     );
     // Also record the newer backups that are skipped as unusable, so that the status lists them.
-    refused.extend(unusable_backups::skipped_ids(&restoring.inputs.observed.archive, &next));
+    refused.extend(unusable_backups::skipped_ids(&restoring.input.observed.archive, &next));
     let stage = RestoreStage::Restoring { backup: next, saved: saved.cloned() };
     let step =
         Step::SaveRecord(RecordChange::Restore(Restore { stage, refused, ..restore.clone() }));
@@ -48,10 +48,10 @@ pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Pla
 /// Reports the cluster as unrecoverable when no candidate is left. If no survivor was backed up (`saved`), it also
 /// switches back to the newest backup, whose pod keeps retrying in case a person repairs it.
 fn all_refused(restoring: RestoreContext<'_>, refused: BTreeSet<String>, message: &str) -> Plan {
-    let RestoreContext { inputs, restore, backup, saved, .. } = restoring;
+    let RestoreContext { input, restore, backup, saved, .. } = restoring;
     let plan = unrecoverable(restoring, message);
     let excluded_ids = BTreeSet::new();
-    let newest = inputs.observed.archive.newest(&excluded_ids);
+    let newest = input.observed.archive.newest(&excluded_ids);
     let Some(newest) = newest.filter(|newest| saved.is_none() && newest.id != backup.id) else {
         return plan;
     };
@@ -69,11 +69,11 @@ fn next_backup<'a>(
     restoring: RestoreContext<'a>,
     refused: &BTreeSet<String>,
 ) -> Result<Option<&'a BackupRef>, String> {
-    let RestoreContext { inputs, saved, .. } = restoring;
-    let archive = &inputs.observed.archive;
+    let RestoreContext { input, saved, .. } = restoring;
+    let archive = &input.observed.archive;
     if let Some(saved) = saved {
         // Chooses among `saved` and the backups of the same etcd cluster that hold at least as much.
-        return Ok(archive.with_most_data(saved, inputs.observed.record.cluster_id, refused));
+        return Ok(archive.with_most_data(saved, input.observed.record.cluster_id, refused));
     }
     match archive {
         Archive::Known { .. } => {
@@ -87,7 +87,7 @@ fn next_backup<'a>(
 
 /// Asks the user to choose another backup in `spec.restore`.
 fn ask_for_another_backup(restoring: RestoreContext<'_>, message: &str) -> Plan {
-    let another = match &restoring.inputs.observed.source {
+    let another = match &restoring.input.source {
         RestoreSource::Before(before) => {
             format!("choose another one in spec.restore; the one before it is {before}")
         }
@@ -106,7 +106,7 @@ fn unrecoverable(restoring: RestoreContext<'_>, message: &str) -> Plan {
             "{message}; backup {} holds the data of the last members, so no older backup is restored in its place",
             saved.id
         ),
-        None if restoring.inputs.observed.archive.backups().len() > 1 => format!(
+        None if restoring.input.observed.archive.backups().len() > 1 => format!(
             "{message}; all other backups were refused too (to restore an older one that you have repaired, remove the \
              newer ones from the store)"
         ),

@@ -6,7 +6,7 @@ use crate::members::quorum_loss::QuorumLoss;
 use crate::recovering::quorum_wait::wait_for_quorum;
 use crate::recovering::recovery;
 use crate::values::backups::{Archive, BackupRef, OrderRetry, OrderState, OrderStep};
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::record::{Restore, RestoreStage};
@@ -25,8 +25,8 @@ pub(crate) struct SurvivorOrder {
 
 /// Orders the backup, waits for it, and then records what to restore. If the survivor is lost meanwhile, the recovery
 /// starts over.
-pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore, saving: SurvivorOrder) -> Plan {
-    let Inputs { desired, observed, now, .. } = inputs;
+pub(crate) fn plan(input: &Input, restore: &Restore, saving: SurvivorOrder) -> Plan {
+    let &Input { ref desired, ref observed, now, .. } = input;
     let loss = QuorumLoss::of(desired, observed, restore.first);
     // Enough old voters may be left for a quorum after all. The caller cancels the recovery once they have one.
     if !loss.is_lost() {
@@ -41,8 +41,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore, saving: SurvivorOrder)
     if !loss.survivors.iter().any(|survivor| survivor.number == saving.survivor) {
         // The survivor is gone, but its backup may still be uploading. `wait_for_upload` sees that only if the sidecar
         // answers. If it does not, `recovery::begin` waits for the sidecar.
-        return wait_for_upload(observed, &member)
-            .unwrap_or_else(|| recovery::begin(inputs, &loss));
+        return wait_for_upload(observed, &member).unwrap_or_else(|| recovery::begin(input, &loss));
     }
     let wait = |why: &str| {
         let message =

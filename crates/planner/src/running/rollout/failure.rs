@@ -39,9 +39,7 @@ const ANTI_AFFINITY_AFTER: SignedDuration = SignedDuration::from_mins(1);
 /// in vain, the template has failed, and no other member follows.
 pub(super) fn kept_out_since(view: &ClusterView<'_>) -> Option<Timestamp> {
     let recreating = view.observed.record.rollout.as_ref().and_then(|rollout| rollout.recreating);
-    view.observed
-        .kept_out_since
-        .filter(|_| recreating.is_none_or(|it| view.numbers().contains(&it)))
+    view.input.kept_out_since.filter(|_| recreating.is_none_or(|it| view.numbers().contains(&it)))
 }
 
 /// Whether it has waited for longer than a deleted pod needs to free its room.

@@ -21,7 +21,7 @@ use crate::running::rollout::failure;
 use crate::running::rollout::failure::{ChangedMember, with_desired_template};
 use crate::running::rollout::problem::problem;
 use crate::values::desired::Desired;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::modes::Modes;
 use crate::values::observed::{Member, MemberPod, Observed, PodState};
 use crate::values::plan::{Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
@@ -47,8 +47,8 @@ pub(crate) fn roll_back(view: &ClusterView<'_>) -> Option<PlannedStep> {
 ///
 /// If nothing has failed, and the cluster has one or two voters, the restart of one explains the missing quorum. The
 /// plan then waits in the phase `Upgrading`.
-pub(crate) fn roll_back_without_quorum(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<Plan> {
-    let Inputs { desired, observed, modes, now, .. } = inputs;
+pub(crate) fn roll_back_without_quorum(input: &Input, loss: &QuorumLoss) -> Option<Plan> {
+    let &Input { ref desired, ref observed, ref modes, now, .. } = input;
     let rollout = observed.record.rollout.as_ref().filter(|_| !loss.is_lost())?;
     // Unlike `roll_back`, this has no member list from etcd, so it checks every pod.
     let all = observed.revisions.iter();
@@ -169,8 +169,8 @@ pub(crate) fn fail_template(view: &ClusterView<'_>) -> Option<PlannedStep> {
 
 /// Like [`fail_template`], while no quorum answers. Every member then counts as missing. `phase` is the phase of the
 /// returned plan.
-pub(crate) fn fail_template_without_quorum(inputs: Inputs<'_>, phase: Phase) -> Option<Plan> {
-    let Inputs { desired, observed, now, .. } = inputs;
+pub(crate) fn fail_template_without_quorum(input: &Input, phase: Phase) -> Option<Plan> {
+    let &Input { ref desired, ref observed, now, .. } = input;
     let mut members = observed.record.members.keys();
     let needs_pods = members.any(|number| needs_pod(observed, *number, now));
     let (step, why) = record_failed_template(desired, observed, now, needs_pods, |_| true)?;

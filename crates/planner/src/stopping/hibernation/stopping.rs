@@ -11,7 +11,7 @@ use super::saving::save_again;
 use crate::members::cluster_view::{ClusterView, has_volume};
 use crate::members::descriptions::list;
 use crate::values::backups::Archive;
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::node::NodeState;
 use crate::values::observed::{Observed, quorum};
 use crate::values::plan::{Phase, Plan, Requeue, Step};
@@ -20,12 +20,12 @@ use crate::values::record::Hibernation;
 /// Stops the next member, or reports `Hibernated` once all have stopped. A restore in place takes that phase as the
 /// sign to start restoring. `view` is `None` if no quorum answers.
 pub(super) fn stop_members(
-    inputs: Inputs<'_>,
+    input: &Input,
     hibernation: &Hibernation,
     purpose: Purpose,
     view: Option<&ClusterView<'_>>,
 ) -> Plan {
-    let Inputs { desired, observed, now, .. } = inputs;
+    let &Input { ref desired, ref observed, now, .. } = input;
     let wait = |why: String| purpose.wait(&why);
     let name = |number: &u32| desired.cluster.member(*number);
     let running =

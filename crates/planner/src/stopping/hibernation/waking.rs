@@ -8,7 +8,7 @@ use super::purpose::{Purpose, is_on_volumes};
 use super::stopping::stop_members;
 use crate::members::cluster_view::ClusterView;
 use crate::values::backups::{Archive, BackupRef};
-use crate::values::inputs::Inputs;
+use crate::values::input::Input;
 use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::record::{Hibernation, Restore, RestoreCause, RestoreStage};
@@ -20,12 +20,12 @@ use crate::values::record::{Hibernation, Restore, RestoreCause, RestoreStage};
 ///
 /// Returns `None` to leave the step to the ordinary rules, which restart members on their volumes.
 pub(super) fn wake(
-    inputs: Inputs<'_>,
+    input: &Input,
     hibernation: &Hibernation,
     purpose: Purpose,
     view: Option<&ClusterView<'_>>,
 ) -> Option<Plan> {
-    let observed = inputs.observed;
+    let observed = &input.observed;
     let Some(backup) = &hibernation.backup else {
         let view = view?;
         let is_any_member_frozen = !observed.space.frozen.is_empty();
@@ -54,7 +54,7 @@ pub(super) fn wake(
     }
     if !observed.pods.is_empty() {
         // The remaining members are no quorum, and the backup has their data. Stop them before restoring it.
-        return Some(stop_members(inputs, hibernation, purpose, view));
+        return Some(stop_members(input, hibernation, purpose, view));
     }
     if observed.archive == Archive::NoPolicy {
         let message = format!(

@@ -181,7 +181,7 @@ async fn a_member_returns_on_its_volume_with_the_image_that_it_had() {
         let pod: Pod = serde_json::from_value(calls[0].body.clone()).unwrap();
         let runs = pod.spec.as_ref().unwrap().containers[0].image.as_deref().unwrap();
         assert_eq!(runs == had, is_noted, "{runs}");
-        let desired = crate::observe::pod_image::desired_image(&pod).unwrap();
+        let desired = crate::observe::pods::pod_image::desired_image(&pod).unwrap();
         assert_eq!(desired.reference, runs);
         // Its first start counts as one since the change.
         let text = pod.metadata.annotations.unwrap().remove(annotations::IMAGE_CHANGE);

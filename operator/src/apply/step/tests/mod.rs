@@ -24,8 +24,8 @@ use tower_test::mock;
 use crate::apply::step::StepRunner;
 use crate::error::Error;
 use crate::observe::etcd::EtcdState;
-use crate::observe::maintenance_tasks::MaintenanceTasks;
-use crate::observe::raft_snapshots::RaftSnapshots;
+use crate::observe::members::maintenance_tasks::MaintenanceTasks;
+use crate::observe::members::raft_snapshots::RaftSnapshots;
 use crate::observe::state::ClusterState;
 use crate::spec::validate;
 use crate::status::outcome::StepOutcome;
@@ -61,7 +61,7 @@ fn cluster() -> Cluster {
 
 pub(crate) fn current() -> ClusterState {
     let cluster = Arc::new(cluster());
-    let name = validate(&cluster).name;
+    let name = validate(&cluster).followed.name;
     ClusterState {
         cluster,
         name,
@@ -70,14 +70,7 @@ pub(crate) fn current() -> ClusterState {
         observed: Observed::default(),
         image_pulls: BTreeMap::new(),
         copied: None,
-        chosen: None,
         restore_request: None,
-        preflight: planner::Preflight::default(),
-        healing: planner::Healing::default(),
-        replication: BTreeMap::new(),
-        downtimes: Vec::new(),
-        drained: [].into(),
-        move_limits: crate::resources::placement::NodeLimits::default(),
         claims: BTreeMap::new(),
         certificates: Arc::default(),
     }
@@ -147,6 +140,7 @@ async fn act_with(
     let (client, maintenance) = (&client, &mut MaintenanceTasks::default());
     let (current, object) = (&current, Arc::clone(&current.cluster));
     let runner = StepRunner {
+        answers: &crate::observe::answers::Answers::default(),
         client,
         init_image: "guard:1",
         cluster,
@@ -371,7 +365,10 @@ async fn a_joiner_asks_members_by_addresses_as_urls_have_them() {
         current.pods = BTreeMap::from([(2, Arc::new(pod))]);
         current.etcd.answers.insert(
             2,
-            crate::observe::member_answer::MemberAnswer { client: None, status: Ok(healthy()) },
+            crate::observe::etcd::member_answer::MemberAnswer {
+                client: None,
+                status: Ok(healthy()),
+            },
         );
         let step = Step::CreatePod {
             number: 7,

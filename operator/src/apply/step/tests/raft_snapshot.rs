@@ -8,7 +8,7 @@ use testbed::member::{Place, Process};
 use testbed::programs::Version;
 
 use super::*;
-use crate::observe::member_answer::MemberAnswer;
+use crate::observe::etcd::member_answer::MemberAnswer;
 
 const COUNT: &str = "--snapshot-count=300";
 
@@ -37,6 +37,7 @@ async fn waits(step: &Step, etcd: &MemberClient, raft_snapshots: &mut RaftSnapsh
     current.etcd.answers.insert(2, MemberAnswer { client: Some(etcd.clone()), status });
     let (service, _) = mock::pair::<Request<Body>, Response<Body>>();
     let runner = StepRunner {
+        answers: &crate::observe::answers::Answers::default(),
         client: &Client::new(service, "shop"),
         init_image: "guard:1",
         cluster: &validate(&current.cluster),

@@ -11,8 +11,8 @@ use super::{current, durable};
 use crate::apply::step::StepRunner;
 use crate::error::Error;
 use crate::k8s::fake_api_server::FakeApiServer;
-use crate::observe::maintenance_tasks::MaintenanceTasks;
-use crate::observe::raft_snapshots::RaftSnapshots;
+use crate::observe::members::maintenance_tasks::MaintenanceTasks;
+use crate::observe::members::raft_snapshots::RaftSnapshots;
 use crate::observe::state::ClusterState;
 use crate::spec::validate;
 use crate::status::outcome::StepOutcome;
@@ -44,6 +44,7 @@ async fn act(
 ) -> Result<StepOutcome, Error> {
     let (client, _server) = server.serve();
     let runner = StepRunner {
+        answers: &crate::observe::answers::Answers::default(),
         client: &client,
         init_image: "guard:1",
         cluster: &validate(&current.cluster),
