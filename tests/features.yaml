@@ -17,6 +17,7 @@
     the quickstart: readme::a_cluster_is_lost_and_comes_back_as_the_quickstart_shows
     an operator for one namespace: operator::an_operator_of_one_namespace_uses_its_default_bucket_and_is_left_alone
     leader election: operator::killed_at_ten_random_moments_the_operator_continues
+    status without an operator: operator::killed_at_ten_random_moments_the_operator_continues
     an operator that crashes: operator::killed_at_ten_random_moments_the_operator_continues
     a new version of the operator: operator_upgrade::a_newer_operator_replaces_the_sidecar_and_recovers_from_the_volume
     the operator's default bucket: operator::an_operator_of_one_namespace_uses_its_default_bucket_and_is_left_alone
@@ -124,7 +125,7 @@
   code:
     - operator/src/observe/etcd/corruption.rs
     - operator/src/observe/members/databases.rs
-    - operator/src/observe/maintenance_tasks
+    - operator/src/observe/members/maintenance_tasks
     - operator/src/status/alarms.rs
     - operator/src/status/maintenance_events.rs
   features:
@@ -190,7 +191,7 @@
   code:
     - backup-sidecar
     - operator/src/apply/restore_server
-    - operator/src/apply/restore_source
+    - operator/src/inquire/restore_source
     - operator/src/certificates
   features:
     one manifest through three losses: from_git::one_manifest_starts_empty_and_then_survives_three_losses
@@ -200,7 +201,7 @@
   code:
     - backup-sidecar
     - operator/src/apply/restore_server
-    - operator/src/apply/restore_source
+    - operator/src/inquire/restore_source
     - operator/src/apply/sidecar
     - operator/src/record/restore.rs
     - operator/src/resources/restore_container.rs

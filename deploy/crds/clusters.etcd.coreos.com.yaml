@@ -32,8 +32,10 @@ spec:
       jsonPath: .status.backupServiceStatus.lastSuccess
       name: Backup
       type: date
-    - description: How far back any revision can be restored with the change log.
-      jsonPath: .status.backupServiceStatus.changeLog.since
+    - description: >-
+        How far back any revision can be restored with the change log, unless the
+        backups have a problem.
+      jsonPath: .status.backupServiceStatus.changeLog.restorable
       name: Restorable
       type: date
     - description: How long ago a drill last restored the data, with spec.backup.drill.
@@ -568,6 +570,13 @@ spec:
                             description: Alias of bucket, from the etcd operator of 2017.
                             maxLength: 63
                             type: string
+                          site:
+                            description: "Inside or Outside: whether the bucket would be lost together with this Kubernetes. It affects only the forecast of a rebuild. Default: Inside if the endpoint is a Service with a selector, Outside if it is a well-known cloud's, and otherwise Unknown."
+                            enum:
+                            - Outside
+                            - Inside
+                            - Unknown
+                            type: string
                           sse:
                             description: "Server-side encryption. Default: the bucket's default."
                             properties:
@@ -937,6 +946,13 @@ spec:
                       s3Bucket:
                         description: Alias of bucket, from the etcd operator of 2017.
                         maxLength: 63
+                        type: string
+                      site:
+                        description: "Inside or Outside: whether the bucket would be lost together with this Kubernetes. It affects only the forecast of a rebuild. Default: Inside if the endpoint is a Service with a selector, Outside if it is a well-known cloud's, and otherwise Unknown."
+                        enum:
+                        - Outside
+                        - Inside
+                        - Unknown
                         type: string
                       sse:
                         description: "Server-side encryption. Default: the bucket's default."
@@ -2842,6 +2858,13 @@ spec:
                             description: Alias of bucket, from the etcd operator of 2017.
                             maxLength: 63
                             type: string
+                          site:
+                            description: "Inside or Outside: whether the bucket would be lost together with this Kubernetes. It affects only the forecast of a rebuild. Default: Inside if the endpoint is a Service with a selector, Outside if it is a well-known cloud's, and otherwise Unknown."
+                            enum:
+                            - Outside
+                            - Inside
+                            - Unknown
+                            type: string
                           sse:
                             description: "Server-side encryption. Default: the bucket's default."
                             properties:
@@ -3325,6 +3348,10 @@ spec:
                           - to
                           type: object
                         type: array
+                      restorable:
+                        description: The same as since, but unset while the backups have a problem.
+                        format: date-time
+                        type: string
                       since:
                         description: |-
                           Any revision since this time can be restored.
@@ -3357,6 +3384,13 @@ spec:
                         description: The ID of the newest one.
                         type: string
                     type: object
+                  copySite:
+                    description: The same for the copy.
+                    enum:
+                    - Outside
+                    - Inside
+                    - Unknown
+                    type: string
                   earlierBackups:
                     default: 0
                     description: >-
@@ -3460,6 +3494,13 @@ spec:
                         description: etcd version of the member that it was taken from.
                         type: string
                     type: object
+                  site:
+                    description: Whether the bucket is inside or outside this Kubernetes. Unset for a volume.
+                    enum:
+                    - Outside
+                    - Inside
+                    - Unknown
+                    type: string
                   suspended:
                     description: >-
                       True if no scheduled backups are taken, because spec.backup.suspend is true or
@@ -3967,6 +4008,10 @@ spec:
                       description: When health last changed.
                       format: date-time
                       type: string
+                    survivingRevision:
+                      description: The revision of its data, if the member still answers while there is no quorum.
+                      format: int64
+                      type: integer
                     version:
                       description: etcd version of the member, without v.
                       type: string
@@ -3996,7 +4041,7 @@ spec:
                     type: array
                 type: object
               message:
-                description: What is happening, and whether you need to act.
+                description: The first problem, or else what the operator is doing.
                 type: string
               nextMember:
                 default: 0
@@ -4030,6 +4075,36 @@ spec:
                 - Paused
                 - Failed
                 type: string
+              problems:
+                description: "All that is not as it should be: causes first, and the worst first. The conditions, the message, the alerts and kubectl etcd status follow from this list."
+                items:
+                  description: Something that is not as it should be.
+                  properties:
+                    condition:
+                      description: The condition that reports it, if it has one of its own.
+                      type: string
+                    follows:
+                      description: True if it only follows from another problem in the list.
+                      type: boolean
+                    message:
+                      description: The state, its cause, and what to do.
+                      type: string
+                    need:
+                      description: "What ends it. User: the cluster is stalled until you act. Arrival: it waits for something, such as a Secret or a node. Work: the operator is on it. Attention: you should act, but nothing waits for that. Time: it ends by itself."
+                      type: string
+                    rank:
+                      description: "What it means for you, the worst first. Unknown: the status may be out of date. Outage: clients are not served. Clients: some are refused, or reach another etcd. Data: data may be lost. Members: they are not as the spec says. Progress: a change that needs no attention. Notice: anything else."
+                      type: string
+                    reason:
+                      description: The kind of problem. docs/reasons.md has its remedy.
+                      type: string
+                  required:
+                  - message
+                  - need
+                  - rank
+                  - reason
+                  type: object
+                type: array
               provenPods:
                 description: >-
                   The last spec.pod and spec.etcd with which all members ran, without labels and
@@ -4047,7 +4122,7 @@ spec:
                 description: Ready voting members out of spec.size, such as 3/3.
                 type: string
               records:
-                description: What the operator remembers for its own decisions. The conditions explain it.
+                description: What the operator remembers for its own decisions.
                 properties:
                   backupFailure:
                     description: >-
@@ -4070,9 +4145,7 @@ spec:
                         type: string
                     type: object
                   backupsLost:
-                    description: >-
-                      When backups were found to have disappeared from the store. Set while the
-                      condition BackupHealthy reports it.
+                    description: When backups were found to have disappeared from the store. Set for a day.
                     format: date-time
                     type: string
                   credentials:
@@ -4202,6 +4275,17 @@ spec:
                       was in the future.
                     format: int64
                     type: integer
+                  hasDiverged:
+                    description: True while the store has writes that etcd has lost without a restore.
+                    type: boolean
+                  isAuthenticated:
+                    description: True while etcd's authentication is on as spec.auth says.
+                    type: boolean
+                  isComparing:
+                    description: >-
+                      True while the data that the cluster started with is compared with its stores,
+                      or is older than they are.
+                    type: boolean
                   keyDrop:
                     description: >-
                       The ID of the last backup in which most keys had vanished, so that its Event is
@@ -4226,6 +4310,11 @@ spec:
                         format: int64
                         type: integer
                     type: object
+                  lease:
+                    description: >-
+                      That operator's Lease, as NAMESPACE/NAME. It shows whether the operator is
+                      still working.
+                    type: string
                   lossUnacknowledged:
                     description: True while lostChanges or droppedChanges waits for an acknowledgement.
                     type: boolean
@@ -4339,7 +4428,7 @@ spec:
                           type: string
                         reason:
                           default: ""
-                          description: The reason of the condition that reports the problem.
+                          description: The reason of the problem.
                           type: string
                       type: object
                     type: array
@@ -4348,6 +4437,18 @@ spec:
                       Whether the operator may read nodes. If it may not, a recovery needs your
                       approval.
                     type: boolean
+                  readyGeneration:
+                    description: The metadata.generation for which the cluster is ready.
+                    format: int64
+                    type: integer
+                  rebuildableGeneration:
+                    description: The metadata.generation for which a rebuild is proven.
+                    format: int64
+                    type: integer
+                  recoveringSince:
+                    description: When the recovery in progress began.
+                    format: date-time
+                    type: string
                   release:
                     description: >-
                       The release of the operator that manages the cluster. kubectl etcd warns if its

@@ -266,6 +266,13 @@ spec:
                         description: Alias of bucket, from the etcd operator of 2017.
                         maxLength: 63
                         type: string
+                      site:
+                        description: "Inside or Outside: whether the bucket would be lost together with this Kubernetes. It affects only the forecast of a rebuild. Default: Inside if the endpoint is a Service with a selector, Outside if it is a well-known cloud's, and otherwise Unknown."
+                        enum:
+                        - Outside
+                        - Inside
+                        - Unknown
+                        type: string
                       sse:
                         description: "Server-side encryption. Default: the bucket's default."
                         properties:

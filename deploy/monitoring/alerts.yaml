@@ -9,7 +9,7 @@ spec:
     - name: etcd-clusters
       rules:
         - alert: EtcdClusterDown
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Available",status="False",reason!="Hibernated"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{rank="Outage"}) == 1
           for: 1m
           labels:
             severity: critical
@@ -18,7 +18,7 @@ spec:
             description: "`kubectl -n {{ $labels.namespace }} get clusters.etcd/{{ $labels.name }} -o wide` shows the cause, and whether you must act."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterdown{{ end }}"
         - alert: EtcdClusterUnrecoverable
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Unrecoverable",status="True"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="Unrecoverable",status="True"}) == 1
           labels:
             severity: critical
           annotations:
@@ -29,7 +29,7 @@ spec:
           # A recovery can be over between two scrapes, so the alert follows its recorded time.
           expr: >-
             time() - max by (namespace, name) (etcd_operator_cluster_last_recovery_timestamp_seconds) < 3600
-            or max by (namespace, name) (etcd_operator_cluster_condition{condition="WritesLost",status="True"}) == 1
+            or max by (namespace, name) (etcd_operator_cluster_problem{condition="WritesLost",status="True"}) == 1
           labels:
             severity: warning
           annotations:
@@ -37,7 +37,7 @@ spec:
             description: "Writes may be lost. `kubectl etcd -n {{ $labels.namespace }} status {{ $labels.name }}` says what was restored. The alert lasts an hour, and while the condition WritesLost waits for your acknowledgement."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterrecovered{{ end }}"
         - alert: EtcdClusterDegraded
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Degraded",status="True"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="Degraded",status="True"}) == 1
           # The default of recovery.replaceAfter and ten minutes.
           for: 15m
           labels:
@@ -47,7 +47,7 @@ spec:
             description: "The condition Degraded says why. For example, a member may be down, the database may be full, or writes may reach another etcd."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterdegraded{{ end }}"
         - alert: EtcdMembersTogether
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="MembersTogether",status="True"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="MembersTogether",status="True"}) == 1
           # The operator first tries to move a member, and moves few clusters at a time.
           for: 1h
           labels:
@@ -57,7 +57,7 @@ spec:
             description: "Losing it would lose the quorum. The condition MembersTogether names the members, and says why none has moved."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdmemberstogether{{ end }}"
         - alert: EtcdMembersKeepFailing
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="FrequentReplacements",status="True"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="FrequentReplacements",status="True"}) == 1
           labels:
             severity: warning
           annotations:
@@ -78,7 +78,7 @@ spec:
             description: "At the quota, etcd refuses writes. Raise spec.etcd.quotaBackendBytes, or free up space."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcddatabasenearlyfull{{ end }}"
         - alert: EtcdUpgradeStopped
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Progressing",status="False",reason="UpgradeStopped"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{reason="UpgradeStopped"}) == 1
           for: 5m
           labels:
             severity: warning
@@ -87,7 +87,7 @@ spec:
             description: "The condition Progressing says why the upgrade stopped and what to change."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdupgradestopped{{ end }}"
         - alert: EtcdBackupOverdue
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="BackupHealthy",status="False"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="BackupHealthy",status="False"}) == 1
           for: 5m
           labels:
             severity: warning
@@ -96,7 +96,7 @@ spec:
             description: "A recovery may fail or lose data. The condition BackupHealthy says since when and why."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdbackupoverdue{{ end }}"
         - alert: EtcdBackupUnknown
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="BackupHealthy",status="Unknown"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="BackupHealthy",status="Unknown"}) == 1
           for: 15m
           labels:
             severity: warning
@@ -105,7 +105,7 @@ spec:
             description: "The condition BackupHealthy says why. Usually the sidecar does not answer, or has not stored a backup yet. See the pod {{ $labels.name }}-backup-sidecar-… and its log."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdbackupunknown{{ end }}"
         - alert: EtcdRestoreUnproven
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="RestoreProven",status="False"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="RestoreProven",status="False"}) == 1
           for: 5m
           labels:
             severity: warning
@@ -114,13 +114,9 @@ spec:
             description: "A restore drill has failed, was too slow, is overdue, or has an invalid schedule. The condition RestoreProven says which."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdrestoreunproven{{ end }}"
         - alert: EtcdRebuildAtRisk
-          # Unknown counts too, unless another alert reports its cause.
+          # A rebuild that is not proven counts too, unless another alert reports the cause.
           expr: >-
-            (max by (namespace, name) (etcd_operator_cluster_condition{condition="Rebuildable",status="False"}) == 1
-            or max by (namespace, name) (etcd_operator_cluster_condition{condition="Rebuildable",status="Unknown"}) == 1
-            unless on (namespace, name) (etcd_operator_cluster_condition{condition="BackupHealthy",status!="True"} == 1
-            or etcd_operator_cluster_condition{condition="RestoreProven",status="False"} == 1
-            or etcd_operator_cluster_condition{condition="LaterData",status="True"} == 1))
+            max by (namespace, name) (etcd_operator_cluster_problem{condition="Rebuildable",follows="false"}) == 1
             and on (namespace, name) etcd_operator_cluster_rebuild_expected == 1
           for: 15m
           labels:
@@ -130,7 +126,7 @@ spec:
             description: "The cluster has ifNoBackup or includeSecrets, but a rebuild would fail or differ, or is not proven. The condition Rebuildable says why and what to do."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdrebuildatrisk{{ end }}"
         - alert: EtcdLaterData
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="LaterData",status="True"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="LaterData",status="True"}) == 1
           for: 1m
           labels:
             severity: critical
@@ -145,7 +141,7 @@ spec:
             (
             max by (namespace, name) (label_replace(etcd_backup_log_failing, "name", "$1", "etcd_cluster", "(.*)")) > 0
             or
-            max by (namespace, name) (etcd_operator_cluster_condition{condition="BackupHealthy",reason="SidecarUnreachable"}) == 1
+            max by (namespace, name) (etcd_operator_cluster_problem{reason="SidecarUnreachable"}) == 1
             and on (namespace, name) label_replace(last_over_time(etcd_backup_log_failing[1h]), "name", "$1", "etcd_cluster", "(.*)")
             )
             and on (namespace, name) max by (namespace, name) (etcd_operator_cluster_condition{condition="Available",status="True"}) == 1
@@ -166,7 +162,7 @@ spec:
             description: "The backup that has them is held for 14 days. The Event KeysVanished and the sidecar's log name it. Put the keys back if you need them, then set keep: false in its Backup object. If etcd is emptied routinely, set spec.backup.holdBeforeKeyDrop to false."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdkeysvanished{{ end }}"
         - alert: EtcdCertificateUnusable
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="TLSReady",status="False"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="TLSReady",status="False"}) == 1
           for: 5m
           labels:
             severity: warning
@@ -175,7 +171,7 @@ spec:
             description: "The condition TLSReady names the certificate and says what to do."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdcertificateunusable{{ end }}"
         - alert: EtcdCertificateEnding
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="TLSReady",reason="CertificateEnding"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{reason="CertificateEnding"}) == 1
           for: 1h
           labels:
             severity: warning
@@ -184,7 +180,7 @@ spec:
             description: "The condition TLSReady names the certificate and its expiry, and says what to do."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdcertificateending{{ end }}"
         - alert: EtcdVolumeUnfit
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="StorageReady",status="False",reason!~"VolumeGrowing|VolumesChanging"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="StorageReady",reason!="VolumeGrowing",reason!="VolumesChanging"}) == 1
           for: 5m
           labels:
             severity: warning
@@ -193,7 +189,7 @@ spec:
             description: "The condition StorageReady names the volume and says what to do. Read the condition before you delete a pod of this cluster."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdvolumeunfit{{ end }}"
         - alert: EtcdUserUnusable
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="AuthReady",status="False"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="AuthReady",status="False"}) == 1
           for: 5m
           labels:
             severity: warning

@@ -5,34 +5,21 @@
 
 use std::time::Duration;
 
+use api::names::reason::Reason;
 use jiff::Timestamp;
 pub use sidecar_client::SidecarError;
 
-/// An error of a reconcile.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The Kubernetes API did not answer in time.
     #[error("the Kubernetes API did not answer within {limit:?} ({what})")]
-    Timeout {
-        /// The purpose of the call.
-        what: &'static str,
-        /// The time limit.
-        limit: Duration,
-    },
+    Timeout { what: &'static str, limit: Duration },
     /// The object has changed since it was read, so the decision is out of date.
     #[error("retrying after a harmless update conflict ({what})")]
-    Conflict {
-        /// The purpose of the call.
-        what: &'static str,
-    },
-    /// The Kubernetes API refused.
+    Conflict { what: &'static str },
     #[error("the Kubernetes API refused ({what})")]
     Kubernetes {
-        /// The purpose of the call.
         what: &'static str,
-        /// Whether the call creates an object.
         is_creation: bool,
-        /// Its answer.
         #[source]
         source: Box<kube::Error>,
     },
@@ -41,23 +28,13 @@ pub enum Error {
         "{kind} {name} exists and does not belong to this cluster; give the cluster another name{}",
         or_delete(.kind)
     )]
-    Clash {
-        /// The kind of the object.
-        kind: &'static str,
-        /// Its name.
-        name: String,
-    },
+    Clash { kind: &'static str, name: String },
     /// A volume of an earlier cluster of the same name may exist, which is not in the caches yet. A new cluster must
     /// not start empty beside it.
     #[error(
         "PersistentVolumeClaim {claim} may hold data of an earlier cluster of this name ({uid})"
     )]
-    KeptVolume {
-        /// Name of the `PersistentVolumeClaim`.
-        claim: String,
-        /// UID of the earlier cluster.
-        uid: String,
-    },
+    KeptVolume { claim: String, uid: String },
     /// The `PersistentVolumeClaim` of the backup volume is being deleted. Kubernetes keeps it while a pod uses it.
     #[error(
         "PersistentVolumeClaim {claim} is being deleted, and the backups on it will be lost as soon as the backup \
@@ -65,42 +42,21 @@ pub enum Error {
          '{{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}'`; then see \
          docs/runbook.md#the-backup-volume-is-being-deleted"
     )]
-    BackupsGoing {
-        /// Name of the `PersistentVolumeClaim`.
-        claim: String,
-        /// Its volume.
-        volume: String,
-    },
-    /// An object that the user has to create is missing.
+    BackupsGoing { claim: String, volume: String },
     #[error("{kind} {name} is missing; {remedy}")]
     Missing {
-        /// The kind of the object.
         kind: &'static str,
-        /// Its name.
         name: String,
         /// What to do.
         remedy: String,
     },
-    /// An object of the user does not have the needed content.
     #[error("{kind} {name} cannot be used: {why}")]
-    Unusable {
-        /// The kind of the object.
-        kind: &'static str,
-        /// Its name.
-        name: String,
-        /// What is wrong with the content.
-        why: String,
-    },
+    Unusable { kind: &'static str, name: String, why: String },
     /// The Secret with the key file of encrypted backups is missing, or has no usable key.
     #[error(
         "Secret {name} with the encryption keys {problem}. A running sidecar keeps its keys, but no backup can be restored"
     )]
-    KeyMissing {
-        /// Name of the Secret.
-        name: String,
-        /// What is wrong, and what to do.
-        problem: String,
-    },
+    KeyMissing { name: String, problem: String },
     /// A `CustomResourceDefinition` is missing, or older than the operator.
     #[error(
         "the CRD of {kind} is {found}, but this operator is of release {current}; run `kubectl apply --server-side \
@@ -108,29 +64,23 @@ pub enum Error {
         current = api::names::release::CURRENT
     )]
     OldDefinition {
-        /// The kind that it defines.
         kind: String,
         /// `missing`, or the installed release.
         found: String,
     },
-    /// A certificate could not be issued or read.
     #[error("no certificate could be issued")]
     Pki(#[from] CertificateError),
     /// The backup sidecar did not do what it was asked for.
     #[error("the backup sidecar ({what})")]
     Sidecar {
-        /// The purpose of the call.
         what: &'static str,
-        /// Its answer, or why there is none.
         #[source]
         source: SidecarError,
     },
     /// A call to etcd failed for a reason that does not pass by itself.
     #[error("etcd failed ({what})")]
     Etcd {
-        /// The purpose of the call.
         what: &'static str,
-        /// Its answer.
         #[source]
         source: etcd::Error,
     },
@@ -142,19 +92,27 @@ fn or_delete(kind: &str) -> &'static str {
 }
 
 impl Error {
+    /// For `map_err`. `what` is the purpose of the call.
+    pub fn sidecar(what: &'static str) -> impl Fn(SidecarError) -> Self + Copy {
+        move |source| Self::Sidecar { what, source }
+    }
+
+    /// The same for a call to etcd.
+    pub fn etcd(what: &'static str) -> impl Fn(etcd::Error) -> Self + Copy {
+        move |source| Self::Etcd { what, source }
+    }
+
     /// The reason in Events and metric labels.
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Timeout { .. } => "KubernetesTimeout",
             Self::Conflict { .. } => "Conflict",
             Self::Kubernetes { .. } => "KubernetesRefused",
-            Self::Clash { .. } | Self::KeptVolume { .. } => {
-                api::names::condition::reason::NAME_CLASH
-            }
-            Self::BackupsGoing { .. } => api::names::condition::reason::VOLUME_GOING,
+            Self::Clash { .. } | Self::KeptVolume { .. } => Reason::NameClash.name(),
+            Self::BackupsGoing { .. } => Reason::BackupVolumeGoing.name(),
             Self::Missing { .. } => "Missing",
             Self::Unusable { .. } => "Unusable",
-            Self::KeyMissing { .. } => api::names::condition::reason::KEY_MISSING,
+            Self::KeyMissing { .. } => Reason::KeyMissing.name(),
             Self::OldDefinition { .. } => "OldDefinition",
             Self::Pki(_) => "CertificateFailed",
             Self::Sidecar { source, .. } => source.reason(),
@@ -162,7 +120,6 @@ impl Error {
         }
     }
 
-    /// Time until the next reconcile.
     pub fn retry_after(&self) -> Duration {
         match self {
             Self::Conflict { .. } => Duration::from_millis(100),
@@ -203,7 +160,6 @@ impl Error {
     }
 }
 
-/// Why a certificate could not be issued or read.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     /// The key or the certificate could not be generated.
@@ -213,12 +169,7 @@ pub enum CertificateError {
     #[error(
         "{what} cannot be read: {detail}; delete its Secret, and the operator will recreate it"
     )]
-    Read {
-        /// What was read.
-        what: &'static str,
-        /// What is wrong with it.
-        detail: String,
-    },
+    Read { what: &'static str, detail: String },
     /// The clock is wrong by centuries.
     #[error("no certificate can be valid at {0}: correct the clock of the operator's node")]
     Time(Timestamp),

@@ -21,23 +21,23 @@
 //! - In a *rebuild*, a new Cluster with `spec.restore.ifNoBackup` replaces a lost one of the same name. It decides by
 //!   the *survey*, the restore server's report on all that the stores hold under that name, for each UID.
 
-pub mod apply;
-pub mod certificates;
-pub mod clock;
-pub mod controllers;
-pub mod effective;
-pub mod error;
-pub mod inquire;
-pub mod k8s;
-pub mod metrics;
-pub mod observe;
-pub mod pace;
-pub mod process;
-pub mod record;
-pub mod resources;
-pub mod sidecar;
-pub mod spec;
-pub mod status;
+mod apply;
+mod certificates;
+mod clock;
+mod controllers;
+mod effective;
+mod error;
+mod inquire;
+mod k8s;
+mod metrics;
+mod observe;
+mod pace;
+mod process;
+mod record;
+mod resources;
+mod sidecar;
+mod spec;
+mod status;
 #[cfg(test)]
 mod tests;
 

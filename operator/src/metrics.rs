@@ -5,13 +5,13 @@ mod drills;
 pub(crate) mod tests;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::hash::Hash;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use api::resources::status::BackupServiceStatus;
+use api::resources::status::{BackupServiceStatus, ClusterStatus, Problem};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use planner::{PodData, RecordChange, Step};
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
@@ -20,10 +20,12 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
+/// The series that exist for a cluster's conditions and problems.
+type Series = (HashSet<ConditionLabels>, HashSet<ProblemLabels>);
+
 /// All metrics of the operator.
 #[derive(Clone)]
 pub struct Metrics {
-    /// Those of restore drills.
     pub drills: drills::DrillMetrics,
     reconcile_duration: Histogram,
     reconcile_errors: Family<Reason, Counter>,
@@ -40,8 +42,8 @@ pub struct Metrics {
     backups: Family<ClusterLabels, Gauge>,
     rebuild_expected: Family<ClusterLabels, Gauge>,
     conditions: Family<ConditionLabels, Gauge>,
-    /// The series that exist for each cluster's conditions.
-    reported: Arc<Mutex<HashMap<ClusterLabels, HashSet<ConditionLabels>>>>,
+    problems: Family<ProblemLabels, Gauge>,
+    reported: Arc<Mutex<HashMap<ClusterLabels, Series>>>,
     leader: Gauge,
     known: Arc<Mutex<HashSet<ClusterLabels>>>,
     /// All phases that any cluster has had since the start.
@@ -59,14 +61,11 @@ struct StepLabels {
     outcome: StepResult,
 }
 
-/// The result of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub enum StepResult {
-    /// The step is done.
     Done,
     /// etcd refused the step for now.
     NotYet,
-    /// The step failed.
     Failed,
 }
 
@@ -175,6 +174,27 @@ struct ConditionLabels {
     reason: String,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct ProblemLabels {
+    namespace: String,
+    name: String,
+    reason: String,
+    condition: String,
+    status: String,
+    rank: String,
+    follows: String,
+}
+
+/// New series are set before old ones are removed, so that a scrape in between misses none.
+fn replace<L: Clone + Eq + Hash>(family: &Family<L, Gauge>, before: &HashSet<L>, now: &HashSet<L>) {
+    for one in now {
+        family.get_or_create(one).set(1);
+    }
+    for over in before.difference(now) {
+        family.remove(over);
+    }
+}
+
 impl Metrics {
     /// Creates and registers the metrics. The registry's prefix is `etcd_operator`.
     pub fn register(registry: &mut Registry) -> Self {
@@ -196,6 +216,7 @@ impl Metrics {
             backups: Family::default(),
             rebuild_expected: Family::default(),
             conditions: Family::default(),
+            problems: Family::default(),
             reported: Arc::default(),
             leader: Gauge::default(),
             known: Arc::default(),
@@ -233,6 +254,8 @@ impl Metrics {
             "1 for each condition of the cluster, with its status (True, False or Unknown) and reason",
             metrics.conditions.clone(),
         );
+        let help = "1 for each entry of status.problems that needs attention";
+        registry.register("cluster_problem", help, metrics.problems.clone());
         registry.register("leader", "1 while this replica holds the lease", metrics.leader.clone());
         metrics
     }
@@ -261,17 +284,14 @@ impl Metrics {
         registry.register_with_unit(name, help, seconds(), self.last_recovery.clone());
     }
 
-    /// Records the duration of one reconcile.
     pub fn reconciled(&self, duration: Duration) {
         self.reconcile_duration.observe(duration.as_secs_f64());
     }
 
-    /// Counts a failed reconcile.
     pub fn failed(&self, reason: &'static str) {
         self.reconcile_errors.get_or_create(&Reason { reason }).inc();
     }
 
-    /// Counts a step.
     pub fn step(&self, step: &'static str, outcome: StepResult) {
         self.steps.get_or_create(&StepLabels { step, outcome }).inc();
     }
@@ -281,7 +301,6 @@ impl Metrics {
         self.leader.set(i64::from(leads));
     }
 
-    /// Records how many members of one cluster are listed and healthy.
     pub fn members(&self, namespace: &str, name: &str, members: usize, healthy: usize) {
         let labels = ClusterLabels { namespace: namespace.into(), name: name.into() };
         let count = |number: usize| f64::from(u32::try_from(number).unwrap_or(u32::MAX));
@@ -346,32 +365,31 @@ impl Metrics {
         }
     }
 
-    /// Records whether the user of one cluster relies on a rebuild.
     pub fn rebuild_expected(&self, namespace: &str, name: &str, is_expected: bool) {
         let labels = ClusterLabels { namespace: namespace.into(), name: name.into() };
         self.rebuild_expected.get_or_create(&labels).set(i64::from(is_expected));
     }
 
-    /// Records the conditions of one cluster.
-    pub fn conditions(&self, namespace: &str, name: &str, conditions: &[Condition]) {
+    /// Records the conditions and the problems of one cluster.
+    pub fn status(&self, namespace: &str, name: &str, status: &ClusterStatus) {
         let cluster = ClusterLabels { namespace: namespace.into(), name: name.into() };
-        let labels = |condition: &Condition| ConditionLabels {
+        let conditions = status.conditions.iter().map(|it| ConditionLabels {
             namespace: namespace.into(),
             name: name.into(),
-            condition: condition.type_.clone(),
-            status: condition.status.clone(),
-            reason: condition.reason.clone(),
-        };
-        let now: HashSet<ConditionLabels> = conditions.iter().map(labels).collect();
-        // New series are set before old ones are removed, so that a scrape in between misses no condition.
-        for one in &now {
-            self.conditions.get_or_create(one).set(1);
-        }
+            condition: it.type_.clone(),
+            status: it.status.clone(),
+            reason: it.reason.clone(),
+        });
+        let problems = status.problems.iter().filter_map(Problem::labels).map(|labels| {
+            let [reason, condition, status, rank, follows] = labels.map(|(_, value)| value);
+            let (namespace, name) = (namespace.into(), name.into());
+            ProblemLabels { namespace, name, reason, condition, status, rank, follows }
+        });
+        let now: Series = (conditions.collect(), problems.collect());
         let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
         let before = reported.insert(cluster, now.clone()).unwrap_or_default();
-        for over in before.difference(&now) {
-            self.conditions.remove(over);
-        }
+        replace(&self.conditions, &before.0, &now.0);
+        replace(&self.problems, &before.1, &now.1);
     }
 
     /// Ends the series of a cluster that another operator manages now.
@@ -384,7 +402,7 @@ impl Metrics {
         self.last_recovery.remove(&cluster);
         self.rebuild_expected.remove(&cluster);
         self.backups(namespace, name, None, None);
-        self.conditions(namespace, name, &[]);
+        self.status(namespace, name, &ClusterStatus::default());
         self.drills.set(namespace, name, &[]);
     }
 

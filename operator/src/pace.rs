@@ -29,7 +29,6 @@ static WAITING: AtomicU32 = AtomicU32::new(0);
 /// The numbers on which all timers depend.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pace {
-    /// All clusters.
     pub clusters: u32,
     /// The clusters that are not at rest.
     pub waiting: u32,
@@ -40,7 +39,6 @@ pub struct Pace {
 pub struct Waiting;
 
 impl Pace {
-    /// The present numbers.
     pub fn now() -> Self {
         Self {
             clusters: CLUSTERS.load(Ordering::Relaxed),
@@ -48,12 +46,10 @@ impl Pace {
         }
     }
 
-    /// The pause of a cluster at rest.
     pub fn at_rest(self) -> Duration {
         AT_REST.max(EACH_AT_REST * self.clusters)
     }
 
-    /// The shortest pause of a cluster that waits.
     pub fn while_waiting(self) -> Duration {
         EACH_WAITING * self.waiting
     }
@@ -74,13 +70,11 @@ impl Pace {
     }
 }
 
-/// Sets the number of all clusters.
 pub fn count(clusters: usize) {
     CLUSTERS.store(u32::try_from(clusters).unwrap_or(u32::MAX), Ordering::Relaxed);
 }
 
 impl Waiting {
-    /// One more cluster waits.
     pub fn begin() -> Self {
         WAITING.fetch_add(1, Ordering::Relaxed);
         Self

@@ -22,19 +22,18 @@ use api::init_protocol::drill::{Blame, COPY, DrillReport, DrillResult};
 use archive::choosing::compatibility;
 use archive::formats::manifest::Manifest;
 use archive_reader::{RestorePlan, ScratchFolder};
+use args::DrillArgs;
+use compare::{Reference, Restored};
 use etcd::MemberClient;
-use jiff::{SignedDuration, Timestamp};
+use failure::Failure;
+use live::Live;
+use server::{Ports, Server};
 
 use crate::data_dir::{etcdutl::is_3_4, member::MemberArgs, program};
 use crate::output::{self, print};
 use crate::problem::RestoreError;
 use crate::restore::{self, Waits, config::Config, config::From, source};
 use crate::stop_signals::StopSignals;
-use args::DrillArgs;
-use compare::{Reference, Restored};
-use failure::Failure;
-use live::Live;
-use server::{Ports, Server};
 
 /// The kubelet keeps 4096 bytes of a termination message.
 const MAX_MESSAGE: usize = 900;
@@ -330,15 +329,12 @@ impl Trial<'_> {
         Ok(if is_independent { matching } else { format!("{matching}; {NO_WITNESS}") })
     }
 
-    /// The age explains why the running etcd may have keys although nothing differs at this revision.
-    #[expect(clippy::disallowed_methods, reason = "the message contains an age")]
+    /// The time explains why the running etcd may have keys although nothing differs at this revision.
     fn describe_empty(&self, revision: u64) -> String {
         let logged = self.plan.time.filter(|_| revision == self.plan.revision);
         let time = logged.unwrap_or(self.plan.manifest.started);
-        let age = SignedDuration::from_secs(Timestamp::now().duration_since(time).as_secs().max(0));
         format!(
-            "the restore worked; etcd had no keys then, so the restored state is empty: it is revision {revision} as of \
-             {time:.0}, {age:#} before this drill"
+            "the restored data is empty, because etcd had no keys at revision {revision}, as of {time:.0}"
         )
     }
 }

@@ -197,7 +197,7 @@ mod tests {
         for problem in [
             no(Error::Unavailable(text())),
             no(Error::Timeout(text())),
-            no(Error::Credentials(text())),
+            no(Error::Credentials { store: text(), answer: text() }),
             no(Error::NoBucket(text())),
             no(Error::Throttled(text())),
             no(Error::archived("x", "InvalidObjectState")),

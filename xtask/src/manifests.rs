@@ -10,6 +10,7 @@ pub(crate) mod fields;
 mod files;
 mod kustomize;
 mod metrics;
+mod reasons;
 mod reference;
 mod registered;
 mod routes;
@@ -57,7 +58,11 @@ pub(crate) fn run(check: bool) -> Result<()> {
     write_or_compare(&deploy, chart::files(&deploy)?, check)?;
     write_or_compare(
         &docs(),
-        vec![(fields::PAGE, fields::page()?), (routes::PAGE, routes::page()?)],
+        vec![
+            (fields::PAGE, fields::page()?),
+            (routes::PAGE, routes::page()?),
+            (reasons::PAGE, reasons::page(&std::fs::read_to_string(docs().join(reasons::PAGE))?)?),
+        ],
         check,
     )
 }

@@ -1,10 +1,11 @@
 //! Checks that the runbook has an entry for every alert, and that `docs/reasons.md` has a remedy for every reason.
 //!
-//! Reasons are strings in several crates, so they are read from the source.
+//! Events and errors have their reasons as strings in several crates, so they are read from the source.
 
 use std::collections::BTreeSet;
 use std::fs;
 
+use api::names::reason::Reason;
 use tests::localkube::workspace;
 
 use crate::links::files;
@@ -25,8 +26,7 @@ const SOURCES: [&str; 7] = [
 ];
 
 /// The text before and after each place where reasons are spelled out.
-const PLACES: [(&str, &str); 7] = [
-    ("pub mod reason {", "\n}"),
+const PLACES: [(&str, &str); 6] = [
     ("fn reason(&self)", "\n    }"),
     ("impl BackupPhase {", "\n}"),
     ("impl EtcdRestorePhase {", "\n}"),
@@ -43,16 +43,13 @@ const NAMED_AFTER_CONDITIONS: [&str; 4] = [
     api::names::condition::UNSUPPORTED_VERSION,
 ];
 
-const NEED_NO_REMEDY: [&str; 5] = [
-    // All is well.
-    "AsSpecified AuthEnabled BackedUp CertificatesValid Hibernated MembersHealthy NotPaused Proven QuorumBack \
-     QuorumHealthy Restored Running SecretRead SpecFitsBackup Stored Succeeded Suspended Verified VolumesAsSpecified",
-    // Work is in progress.
-    "Creating NoDrillYet Scaling Upgrading VolumeGrowing VolumesChanging",
+const NEED_NO_REMEDY: [&str; 4] = [
+    // Phases of a `Backup` or an `EtcdRestore`.
+    "Running Stored Succeeded Verified",
     // Events of the type Normal.
     "Adopted AdoptionBegun AdoptionCancelled AlarmDisarmed BackupKeyCreated CertificateRenewed Compacting LeaderMoved LearnerAdded \
      MemberDefragmenting MemberPromoted MemberRemoved MemberReturned OldMemberRemoved PodCreated PodDeleted \
-     SnapshotOrdered SourceFrozen SourceReleased StartingEmpty VolumeDeleted BackupsRemoving FinalBackupBegun",
+     SnapshotOrdered SourceReleased StartingEmpty VolumeDeleted BackupStored BackupsRemoving BackupsRemoved FinalBackupBegun FinalBackupStored",
     // Errors of the change log, which a status reports under another reason, such as `LogBehind`.
     "LogDamaged LogGap LogOtherHistory TooLarge",
     // Other words in the same places.
@@ -87,6 +84,7 @@ fn product_code() -> Vec<String> {
 
 fn reasons(code: &[String]) -> BTreeSet<&str> {
     let mut reasons = BTreeSet::from(NAMED_AFTER_CONDITIONS);
+    reasons.extend(Reason::ALL.iter().map(|it| it.name()).chain(["BackupUnhealthy"]));
     for (start, end) in PLACES {
         let places = code.iter().flat_map(|file| between(file, start, end));
         let names: Vec<_> = places.flat_map(quoted_names).collect();
@@ -94,7 +92,7 @@ fn reasons(code: &[String]) -> BTreeSet<&str> {
         reasons.extend(names);
     }
     // Events are built in many ways, so every name in such a file counts, unless it follows `false` for `warning`.
-    let event_files: Vec<_> = code.iter().filter(|file| file.contains("ClusterEvent {")).collect();
+    let event_files: Vec<_> = code.iter().filter(|file| file.contains("ClusterEvent")).collect();
     assert!(!event_files.is_empty(), "the type of Events has another name now");
     let parts = event_files.into_iter().flat_map(|file| file.split("(false, \""));
     reasons.extend(parts.flat_map(quoted_names));
@@ -151,4 +149,20 @@ fn the_manual_has_a_remedy_for_exactly_the_reasons_that_need_one() {
     assert!(missing.is_empty(), "add these to docs/reasons.md, or to NEED_NO_REMEDY: {missing:?}");
     let unknown = &documented - &needed;
     assert!(unknown.is_empty(), "remove these from docs/reasons.md, or update PLACES: {unknown:?}");
+}
+
+/// The operator would report any other as `BackupFailed`.
+#[test]
+fn every_error_of_a_backup_has_its_row() {
+    let code = product_code();
+    let errors = code
+        .iter()
+        .flat_map(|file| between(file, "fn reason(&self)", "\n    }"))
+        .flat_map(quoted_names);
+    let harmless: BTreeSet<_> = NEED_NO_REMEDY.iter().flat_map(|names| names.split(' ')).collect();
+    let lacks_row = |name: &&str| {
+        Reason::find(name, api::names::condition::BACKUP_HEALTHY).is_none()
+            && !harmless.contains(name)
+    };
+    assert_eq!(errors.filter(lacks_row).collect::<Vec<_>>(), [""; 0]);
 }

@@ -212,6 +212,7 @@ impl Candidate<'_> {
         self.archive.uid().clone_into(&mut report.cluster_uid);
         self.overview.name.clone_into(&mut report.store);
         report.revision = self.revision();
+        report.last_backup = self.base_backup().map(|backup| backup.summary());
         report.obstacle = self.obstacle();
         report
     }

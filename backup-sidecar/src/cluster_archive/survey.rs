@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::sidecar_protocol::survey::{Holding, Survey, SurveyedBackup, SurveyedCluster};
+use api::sidecar_protocol::survey::{Holding, Survey, SurveyedCluster};
 use api::sidecar_protocol::{Purpose, Selection};
 use archive::base::key::Key;
 use archive::formats::layout::ArchivePath;
@@ -146,6 +146,7 @@ fn describe_cluster(
     // Within one archive, the catalog has the highest revision first. It includes damaged backups.
     let newest = catalog.backups.iter().find(|backup| backup.archive == *archive);
     let is_declined = newest.is_some_and(|it| judge.is_declined(archive.uid(), it.id.revision()));
+    let summary = newest.map(|backup| backup.summary());
     let newest = newest.map(|backup| &backup.stored);
     let last_backup =
         newest.map(|backup| LastBackup { reason: &backup.reason, finished: backup.finish_time });
@@ -155,10 +156,7 @@ fn describe_cluster(
         silent_seconds: activity.silence().map(|silence| silence.as_secs()),
         is_deleted: activity == Activity::Deleted,
         is_declined,
-        last_backup: newest.map(|backup| SurveyedBackup {
-            revision: backup.revision,
-            finished: backup.finish_time,
-        }),
+        last_backup: summary,
         remains: unrestorable_data_time(&stores, newest.map(|backup| backup.start_time)),
     }
 }

@@ -55,7 +55,7 @@ async fn only_keys_that_changed_hands_are_named() {
     later_backup.take(&log.cluster, &[]).await;
     two_backups.take(&log.cluster, &[]).await;
 
-    let named = format!("back: /leader, /lock/{dead:x}, /queue/{dead:x}, /seized; to leave out");
+    let named = format!("holder: /leader, /lock/{dead:x}, /queue/{dead:x}, /seized; to leave out");
     for archive in [&log.archive, &later_backup] {
         let file = archive.scratch("refused.db");
         let refused = archive.run(&["fetch", &moment, "-o", file.to_str().unwrap()]).await;
@@ -78,7 +78,7 @@ async fn only_keys_that_changed_hands_are_named() {
     // Without a log, the newest backup shows the later holders, but rules nothing out.
     let file = two_backups.scratch("refused.db");
     let refused = two_backups.run(&["fetch", &moment, "-o", file.to_str().unwrap()]).await;
-    assert!(refused.fails(1).contains("back: /leader"), "{refused:?}");
+    assert!(refused.fails(1).contains("holder: /leader"), "{refused:?}");
     let warning = warnings(&two_backups, &[&harmless]).await;
     assert!(warning.contains("may have changed hands"), "{warning}");
 }

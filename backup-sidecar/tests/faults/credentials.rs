@@ -9,7 +9,7 @@ use crate::{
 
 type Meant = fn(&str) -> bool;
 
-const CHECK: &str = "check the access key, the secret key and the region";
+const REFUSED: &str = "they are wrong, expired or revoked";
 
 #[tokio::test]
 #[ignore = "needs etcd"]
@@ -42,10 +42,10 @@ async fn a_bucket_that_was_removed_is_named_with_what_to_do() {
 async fn credentials_that_are_wrong_or_revoked_are_reported() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
-    for (variable, value) in [
-        ("AWS_SECRET_ACCESS_KEY", Some("wrong")),
-        ("AWS_ACCESS_KEY_ID", Some("revoked")),
-        ("AWS_ACCESS_KEY_ID", None),
+    for (variable, value, words) in [
+        ("AWS_SECRET_ACCESS_KEY", Some("wrong"), REFUSED),
+        ("AWS_ACCESS_KEY_ID", Some("revoked"), REFUSED),
+        ("AWS_ACCESS_KEY_ID", None, "check the access key, the secret key and the region"),
     ] {
         for mut command in [archive.once(&cluster, &["--json"]), archive.command(&["list"])] {
             match value {
@@ -53,7 +53,7 @@ async fn credentials_that_are_wrong_or_revoked_are_reported() {
                 None => command.env_remove(variable),
             };
             let run = Run::of(command.spawn().unwrap()).await;
-            assert!(run.fails(1).contains(CHECK), "{variable} {value:?}: {}", run.stderr);
+            assert!(run.fails(1).contains(words), "{variable} {value:?}: {}", run.stderr);
         }
     }
     assert_eq!(archive.ids().await, [""; 0]);
@@ -69,8 +69,8 @@ async fn credentials_that_are_revoked_in_mid_backup_leave_nothing_in_the_list() 
     fill(&cluster, 10).await;
     let is_manifest = |head: &str| is(head, "put", "manifest");
     let cases: [(Meant, _, _); 3] = [
-        (is_part, Deed::Refuse(403, "InvalidAccessKeyId"), CHECK),
-        (is_part, Deed::Refuse(400, "ExpiredToken"), CHECK),
+        (is_part, Deed::Refuse(403, "InvalidAccessKeyId"), REFUSED),
+        (is_part, Deed::Refuse(400, "ExpiredToken"), REFUSED),
         (
             is_manifest,
             Deed::Refuse(403, "AccessDenied"),

@@ -182,6 +182,8 @@ async fn an_idle_rehearsal_that_has_written_only_to_the_copy_is_reported() {
     running.stop().await;
 
     let found = production.get("/v1/other-data").await;
-    let found: serde_json::Value = serde_json::from_slice(&found.body).unwrap();
-    assert_eq!(found, json!([{"uid": "rehearsal", "revision": 2}]));
+    let mut found: serde_json::Value = serde_json::from_slice(&found.body).unwrap();
+    let last = found[0]["lastBackup"].take();
+    assert!(last["finished"].is_string() && last["keys"].is_u64(), "{last}");
+    assert_eq!(found, json!([{"uid": "rehearsal", "revision": 2, "lastBackup": null}]));
 }

@@ -4,5 +4,6 @@ pub mod export_command;
 pub mod progress;
 pub mod rebuild;
 pub mod recoverability;
+pub mod render;
 pub mod restored_spec;
 pub mod selection;

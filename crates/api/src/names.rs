@@ -8,6 +8,7 @@ pub mod image;
 pub mod labels;
 pub mod objects;
 pub mod ports;
+pub mod reason;
 pub mod release;
 
 /// The one field manager under which the operator applies objects.

@@ -71,3 +71,60 @@ fn every_stored_field_is_written_back() {
         assert_eq!(losses("", &stored, &written), [""; 0], "{release}");
     }
 }
+
+#[test]
+fn what_the_conditions_of_0_1_2_remember_is_migrated() {
+    let (_, mut stored) = objects().find(|(release, _)| *release == "2170df61").unwrap();
+    stored["status"]["records"] = serde_json::json!({});
+    let time = "2026-11-24T03:00:00Z";
+    let condition = |(type_, status, reason): (&str, &str, &str)| serde_json::json!({"type": type_, "status": status, "reason": reason, "message": "why", "observedGeneration": 7, "lastTransitionTime": time});
+    let mut read = |conditions: &[(&str, &str, &str)]| {
+        stored["status"]["conditions"] = conditions.iter().copied().map(condition).collect();
+        serde_json::from_value::<Cluster>(stored.clone()).unwrap().status.unwrap()
+    };
+    let well = read(&[
+        ("AuthReady", "True", "SecretRead"),
+        ("BackupHealthy", "True", "BackedUp"),
+        ("Available", "False", "Hibernated"),
+    ]);
+    let records = well.records();
+    assert!(
+        well.problems.is_empty()
+            && !records.is_authenticated
+            && !records.has_diverged
+            && !records.is_comparing
+    );
+    assert!(!read(&[("LaterData", "True", "OtherData")]).records().is_comparing);
+    let volumes =
+        read(&[("LaterData", "True", "LaterVolumes"), ("Rebuildable", "False", "RebuildAtRisk")]);
+    assert!(volumes.records().is_comparing);
+    assert_eq!(
+        volumes.problems.iter().map(|it| it.reason.name()).collect::<Vec<_>>(),
+        ["LaterBackups"]
+    );
+
+    let status = read(&[
+        ("AuthReady", "True", "AuthEnabled"),
+        ("BackupHealthy", "False", "HistoryDiverged"),
+        ("LaterData", "True", "LaterBackups"),
+        ("Recovering", "True", "Restoring"),
+        ("Rebuildable", "True", "SpecFitsBackup"),
+        ("Ready", "True", "QuorumHealthy"),
+        ("Stalled", "True", "Healing"),
+    ]);
+    let records = status.records();
+    assert!(records.is_authenticated && records.has_diverged && records.is_comparing);
+    assert_eq!(records.recovering_since.unwrap().0.to_string(), time);
+    assert_eq!((records.ready_generation, records.rebuildable_generation), (Some(7), Some(7)));
+    let reasons: Vec<_> = status.problems.iter().map(|it| it.reason.name()).collect();
+    assert_eq!(reasons, ["HistoryDiverged", "LaterBackups", "Healing"]);
+
+    let mut current = serde_json::to_value(&status).unwrap();
+    current["records"] = serde_json::json!({"lease": "etcd-operator/etcd-operator"});
+    current["problems"] = serde_json::json!([]);
+    let current: api::resources::status::ClusterStatus = serde_json::from_value(current).unwrap();
+    assert!(
+        current.problems.is_empty() && !current.records().is_comparing,
+        "only an earlier release's status is migrated"
+    );
+}

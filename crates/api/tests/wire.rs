@@ -143,7 +143,7 @@ fn messages_are_parsed_only_in_a_status_without_records() {
     ];
     let mut status: api::resources::status::ClusterStatus =
         serde_json::from_value(json!({"conditions": conditions})).unwrap();
-    let expected = json!({"backupsLost": time, "laterData": {"clusterUid": "old", "revision": 9}});
+    let expected = json!({"backupsLost": time, "isComparing": true, "laterData": {"clusterUid": "old", "revision": 9}});
     assert_eq!(json!(status.records()), expected);
     status.records = Some(api::resources::status::Records::default());
     assert_eq!(json!(status.records()), json!({}));

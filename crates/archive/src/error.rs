@@ -28,12 +28,19 @@ pub enum Error {
     NoBucket(String),
     /// The credentials are missing, wrong or expired.
     #[error(
-        "the store does not accept the credentials ({0}); {advice}", advice = credentials_advice(.0)
+        "{store} does not accept the credentials ({answer}); {}",
+        clock_advice_or(.answer, "they are wrong, expired or revoked")
     )]
-    Credentials(String),
+    Credentials {
+        /// The bucket, such as `s3://backups`.
+        store: String,
+        /// The message of the store.
+        answer: String,
+    },
     /// No credentials are configured, or they cannot be read. No call was made.
     #[error(
-        "there are no usable credentials for the store ({0}); {advice}", advice = credentials_advice(.0)
+        "there are no usable credentials for the store ({0}); {advice}",
+        advice = clock_advice_or(.0, "check the access key, the secret key and the region")
     )]
     NoCredentials(String),
     /// The credentials are valid but lack a permission.
@@ -196,7 +203,7 @@ impl Error {
             Self::NotFound(_) => "NotFound",
             Self::AlreadyExists(_) => "AlreadyExists",
             Self::NoBucket(_) => "NoBucket",
-            Self::Credentials(_) | Self::NoCredentials(_) => "Credentials",
+            Self::Credentials { .. } | Self::NoCredentials(_) => "Credentials",
             Self::Denied { .. } => "Denied",
             Self::Locked(_) => "Locked",
             Self::Throttled(_) => "Throttled",
@@ -234,8 +241,7 @@ impl Error {
     pub fn key_missing(what: impl std::fmt::Display, id: encryption::KeyId) -> Self {
         Self::KeyMissing(format!(
             "decrypting {what} failed: it needs the key {id}; add that key to the key file (--key-file, or key.txt in \
-             the cluster's Secret), or name its Secret in the restore's keySecret. With escrow, `age -d -i ESCROW_KEY \
-             key.age` recovers it from the backup's folder"
+             the cluster's Secret), or see docs/encryption.md#if-the-key-is-lost"
         ))
     }
 
@@ -338,17 +344,13 @@ pub(crate) fn is_about_clock(answer: &str) -> bool {
 }
 
 // One variant covers several causes, because scripts depend on its reason. So the advice follows from the detail.
-fn credentials_advice(detail: &str) -> &'static str {
-    if is_about_clock(detail) {
-        CLOCK_ADVICE
-    } else {
-        "check the access key, the secret key and the region"
-    }
+fn clock_advice_or(detail: &str, usual: &'static str) -> &'static str {
+    if is_about_clock(detail) { CLOCK_ADVICE } else { usual }
 }
 
 /// In `s3://s3://backups`, the second scheme passes for the name.
 fn bucket_advice(bucket: &str) -> &'static str {
-    let name = bucket.rsplit(' ').next().unwrap_or_default().trim_end_matches(':');
+    let name = bucket.rsplit([' ', '/']).next().unwrap_or_default().trim_end_matches(':');
     if ["s3", "s3a", "gs", "az", "http", "https"].contains(&name) {
         "give only the name, without a scheme such as s3://"
     } else {
@@ -402,7 +404,7 @@ mod tests {
     #[test]
     fn a_scheme_in_place_of_a_name_is_not_a_bucket_to_create() {
         let text = |bucket: &str| Error::NoBucket(bucket.into()).to_string();
-        for bucket in ["the bucket s3", "the bucket gs", "the container https:"] {
+        for bucket in ["the bucket s3", "gs://gs", "the container https:"] {
             assert!(text(bucket).contains("give only the name"), "{bucket}");
         }
         assert!(text("the bucket backups").ends_with("create it, or correct its name"));

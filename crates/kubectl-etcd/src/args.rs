@@ -81,14 +81,18 @@ pub(crate) enum Format {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct StatusArgs {
-    /// The name of the Cluster, or of an installation of the chart etcd-backup
-    pub cluster: String,
+    /// The name of the Cluster, or of an installation of the chart etcd-backup. Default: one line for each Cluster
+    pub cluster: Option<String>,
+
+    /// Print one line for each Cluster of all namespaces
+    #[arg(short = 'A', long, conflicts_with = "cluster")]
+    pub all_namespaces: bool,
 
     /// Print the Cluster object or the installation's status, with what needs attention in the field `attention`
     #[arg(short, long, value_name = "FORMAT")]
     pub output: Option<Format>,
 
-    /// Exit with 1 unless the last line is "Nothing needs attention."
+    /// Exit with 1 unless the last line is "Nothing needs attention.", or would be for each Cluster
     #[arg(long)]
     pub strict: bool,
 }
@@ -184,9 +188,13 @@ pub(crate) struct RestoreArgs {
     #[arg(long, group = "source", value_name = "ID")]
     pub backup: Option<String>,
 
-    /// UID of the cluster that was backed up, if several clusters had the name
-    #[arg(long, conflicts_with = "from_file")]
+    /// UID of the cluster that was backed up, if several clusters had the name. Alone: its newest data
+    #[arg(long, group = "source", conflicts_with = "from_file")]
     pub uid: Option<String>,
+
+    /// With --uid alone, restore from spec.backup.copy instead of the first store
+    #[arg(long, requires = "uid", conflicts_with_all = ["at", "backup", "from_file"])]
+    pub from_copy: bool,
 
     /// Upload this snapshot file to the cluster's store, and restore it; - for standard input
     #[arg(long, group = "source", value_name = "FILE", conflicts_with_all = ["at", "backup"])]

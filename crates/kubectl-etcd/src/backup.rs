@@ -42,13 +42,7 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &BackupArgs) -> Result<()
         return Ok(());
     }
     let (revision, size) = (status.revision.unwrap_or_default(), status.size.unwrap_or_default());
-    output::line(&format!("Backup {name} is stored: revision {revision}, {size}"))?;
-    output::note(&format!(
-        "To restore it: {} restore {} --backup {name}",
-        kubernetes.command(),
-        args.cluster
-    ));
-    Ok(())
+    output::line(&format!("Backup {name} is stored: revision {revision}, {size}"))
 }
 
 fn progress(backup: &Backup) -> Progress {

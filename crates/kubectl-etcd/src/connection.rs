@@ -11,18 +11,17 @@ mod proxy;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use environment::variable;
 use jiff::{SignedDuration, Timestamp};
 use kube::config::{Cluster, ExecAuthCluster};
 use kube::{Client, Config};
+use kubeconfig::Selected;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use tokio::sync::Mutex;
 
 use crate::args;
 use crate::output;
-
-use environment::variable;
-use kubeconfig::Selected;
 
 /// Credentials must outlast the request that they are used for.
 const MARGIN: SignedDuration = SignedDuration::from_secs(10);
@@ -32,7 +31,6 @@ pub(crate) struct Connection {
     session: Mutex<Session>,
 }
 
-/// A client, and when its credentials expire.
 struct Session {
     client: Client,
     expiry: Option<Timestamp>,

@@ -18,7 +18,6 @@ const FILES: [&str; 2] = ["--file", "--key-from"];
 /// Flags of kubectl that the plugin lacks. They must not be sent to the context's Kubernetes as part of a command.
 const UNSUPPORTED: [&str; 4] = ["-s", "--server", "--token", "--as"];
 
-/// The sidecar's command line, and the local files that it needs.
 struct Translated {
     command: Vec<String>,
     /// For standard input.

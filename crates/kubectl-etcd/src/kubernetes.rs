@@ -21,6 +21,8 @@ use crate::output;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The time between two looks at an object whose progress is followed.
 const POLL: Duration = Duration::from_millis(400);
+/// The silence after which a stage is explained.
+const QUIET: SignedDuration = SignedDuration::from_secs(20);
 
 /// A kind of object in a namespace.
 pub(crate) trait Kind:
@@ -44,6 +46,8 @@ impl<K> Kind for K where
 /// What an object that is followed says.
 pub(crate) enum Progress {
     Working(String),
+    /// A stage, and a message that is shown only if the stage lasts.
+    Stage(&'static str, String),
     Ended,
 }
 
@@ -62,9 +66,9 @@ impl std::error::Error for Unavailable {}
 pub(crate) struct Kubernetes {
     connection: Connection,
     pub namespace: String,
-    /// The flags that select the same Kubernetes and namespace, for commands that the user is told to run.
+    /// The flags that select the same Kubernetes, for commands that the user is told to run.
     flags: String,
-    /// The same with the defaults written out.
+    /// The same with the defaults written out, and with the namespace.
     pinned_flags: String,
 }
 
@@ -75,7 +79,7 @@ impl Kubernetes {
         let file = flags.kubeconfig.as_deref();
         let absolute = file.and_then(|file| std::path::absolute(file).ok());
         Ok(Self {
-            flags: written(file, flags.context.as_deref(), Some(&namespace)),
+            flags: written(file, flags.context.as_deref(), None),
             pinned_flags: written(absolute.as_deref(), connection.context(), Some(&namespace)),
             connection,
             namespace,
@@ -84,7 +88,12 @@ impl Kubernetes {
 
     /// The start of a command of this plugin, with the user's flags.
     pub fn command(&self) -> String {
-        format!("kubectl etcd{}", self.flags)
+        self.command_in(&self.namespace)
+    }
+
+    /// The same for another namespace.
+    pub fn command_in(&self, namespace: &str) -> String {
+        format!("kubectl etcd{}{}", self.flags, written(None, None, Some(namespace)))
     }
 
     /// Like [`Self::command`], for commands that may be run in another folder or after a switch of the context.
@@ -94,7 +103,7 @@ impl Kubernetes {
 
     /// The start of a command of kubectl, with the user's flags.
     pub fn kubectl(&self) -> String {
-        format!("kubectl{}", self.flags)
+        format!("kubectl{}{}", self.flags, written(None, None, Some(&self.namespace)))
     }
 
     /// Do not keep the result for long: its credentials may expire.
@@ -105,6 +114,16 @@ impl Kubernetes {
     /// Like [`Self::api`], for objects of all namespaces or of none.
     pub async fn api_of_all<K: Resource<DynamicType = ()>>(&self) -> Result<Api<K>> {
         Ok(Api::all(self.connection.client().await?))
+    }
+
+    /// The API server's time.
+    pub async fn time(&self) -> Result<jiff::Timestamp> {
+        let request = http::Request::get("/version").body(kube::client::Body::empty())?;
+        let response =
+            self.call("get /version", self.connection.client().await?.send(request)).await?;
+        let date =
+            response.headers().get(http::header::DATE).context("Kubernetes sends no date")?;
+        Ok(jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(date)?)
     }
 
     /// Opens a WebSocket to a subresource of a pod, such as `exec`.
@@ -176,7 +195,7 @@ impl Kubernetes {
         self.call(&right, self.api().await?.create(&PostParams::default(), object)).await
     }
 
-    /// Prints each new message of an object until `progress` says that its work has ended, and returns it.
+    /// Prints each new stage of an object until `progress` says that its work has ended, and returns it.
     pub async fn follow<K: Kind>(
         &self,
         object: &K,
@@ -201,31 +220,36 @@ impl Kubernetes {
         );
         // The API server may itself run on the etcd that is being restored.
         let mut answered = began;
+        let (mut last_stage, mut printed) = (String::new(), SignedDuration::ZERO);
         loop {
             let waited = output::now().duration_since(began);
-            let message = match self.get::<K>(&name).await {
+            let (stage, message) = match self.get::<K>(&name).await {
                 Ok(now) if now.uid() != object.uid() => {
                     bail!("{name} was deleted and created again")
                 }
-                Ok(now) => match progress(&now).await {
-                    Progress::Ended => return Ok(now),
-                    Progress::Working(message) => {
-                        answered = output::now();
-                        message
+                Ok(now) => {
+                    answered = output::now();
+                    match progress(&now).await {
+                        Progress::Ended => return Ok(now),
+                        Progress::Working(stage) => (stage, String::new()),
+                        Progress::Stage(stage, message) => (stage.to_owned(), message),
                     }
-                },
+                }
                 Err(error)
                     if error.is::<Unavailable>()
                         || output::now().duration_since(answered).as_mins() >= 5 =>
                 {
                     return Err(error);
                 }
-                Err(error) => format!("{error:#}"),
+                Err(error) => (format!("{error:#}"), String::new()),
             };
-            if message != last && !message.is_empty() {
-                output::note(&format!("{:>5}  {message}", output::span(waited)));
-                last = message;
+            let is_new = stage != last_stage;
+            let line = if is_new { stage.clone() } else { message };
+            if (is_new || waited >= printed + QUIET) && line != last && !line.is_empty() {
+                output::note(&format!("{:>5}  {line}", output::span(waited)));
+                (last, printed) = (line, waited);
             }
+            last_stage = stage;
             if waited >= limit {
                 bail!("not finished after {limit:#}, but {goes_on}");
             }

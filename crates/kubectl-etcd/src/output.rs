@@ -9,7 +9,6 @@ use serde::Serialize;
 
 use crate::args::Format;
 
-/// The current time.
 #[expect(clippy::disallowed_methods, reason = "the plugin reads the clock only here")]
 pub(crate) fn now() -> Timestamp {
     Timestamp::now()

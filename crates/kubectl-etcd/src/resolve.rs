@@ -120,7 +120,6 @@ fn report(
     }
 }
 
-/// The names of the choices that a Cluster offers, for completion.
 pub(crate) async fn choices(kubernetes: &Kubernetes, name: &str) -> Result<Vec<String>> {
     let cluster = Box::pin(kubernetes.get::<Cluster>(name)).await?;
     let offered = record::questions(&cluster)?.iter().flat_map(|question| &question.choices);

@@ -10,6 +10,7 @@ mod users;
 
 use anyhow::{Result, bail, ensure};
 use api::names::condition;
+use api::names::reason::Reason;
 use api::resources::status::Phase;
 use api::resources::{Cluster, EtcdRestore, EtcdRestorePhase};
 use api::sidecar_protocol::users::UsersAndRoles;
@@ -157,20 +158,23 @@ async fn changed_users(
 
 /// The data of another cluster may lack the user of this one's clients.
 fn check_clients(cluster: Option<&Cluster>) -> Result<()> {
-    let mut conditions = cluster.iter().flat_map(|it| &it.status).flat_map(|it| &it.conditions);
-    let refused = conditions.find(|it| it.reason == condition::reason::CLIENTS_REFUSED);
+    let refused = cluster.and_then(|it| it.status.as_ref()?.problem(Reason::ClientsRefused));
     refused.map_or(Ok(()), |it| bail!("the data is restored, but {}", it.message))
 }
 
 fn of_restore(request: &EtcdRestore) -> Progress {
     let status = request.status.clone().unwrap_or_default();
-    match status.phase {
-        None => Progress::Working("waiting for the operator".into()),
-        Some(phase) if phase.is_final() => Progress::Ended,
-        Some(phase) => {
-            Progress::Working(format!("{}: {}", phase.as_str(), status.message.unwrap_or_default()))
+    let stage = match status.phase {
+        Some(phase) if phase.is_final() => return Progress::Ended,
+        Some(EtcdRestorePhase::Saving) => "backing up the present data",
+        Some(EtcdRestorePhase::Restoring) if status.finish_time.is_some() => {
+            "clients are served again; backing up the restored data"
         }
-    }
+        Some(EtcdRestorePhase::Restoring) => "replacing the members; clients cannot read or write",
+        // A restore is Pending both before and after Checking.
+        _ => "checking the cluster and the requested data",
+    };
+    Progress::Stage(stage, status.message.unwrap_or_else(|| "waiting for the operator".into()))
 }
 
 async fn as_new(

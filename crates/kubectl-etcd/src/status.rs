@@ -1,23 +1,22 @@
-//! `status`: the state of a cluster on one screen. It needs only the right to read the Cluster.
+//! `status`: the state of a cluster on one screen.
 
-mod causes;
-mod conditions;
 mod deletion;
+mod evidence;
 mod external;
-mod findings;
-mod freshness;
 mod outlook;
+mod overview;
 mod placement;
 mod rebuild;
-mod state;
-mod stuck_pods;
+mod screen;
 #[cfg(test)]
 mod tests;
 mod text;
 mod verdict;
 
 use anyhow::Result;
-use api::names::condition::{AVAILABLE, reason};
+use api::names::condition::BACKUP_HEALTHY;
+use api::names::labels::REHEARSAL;
+use api::names::reason::Reason;
 use api::resources::Cluster;
 use api::resources::status::{BackupServiceStatus, ClusterStatus, Health, MemberStatus, Phase};
 use console::style;
@@ -25,141 +24,135 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use self::deletion::Protection;
-use self::placement::Placement;
-use self::state::State;
-use crate::args::{Format, StatusArgs};
+use self::placement::Zones;
+use crate::args::StatusArgs;
 use crate::kubernetes::Kubernetes;
 use crate::output::{self, plain, span};
 use crate::sidecar::Exited;
 use crate::target::Target;
 
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()> {
-    let has_entries = match Box::pin(Target::find(kubernetes, &args.cluster)).await? {
-        Target::Cluster(mut cluster) => {
-            cluster.metadata.managed_fields = None;
-            let placement = Box::pin(Placement::read(kubernetes, &cluster)).await;
-            let protection = Box::pin(Protection::read(kubernetes, &cluster)).await;
-            let mut state = State::of(&cluster, output::now());
-            if state.work().is_some() {
-                state.stuck_pods =
-                    Box::pin(stuck_pods::read(kubernetes, &cluster, state.now)).await;
-            }
-            match args.output {
-                Some(format) => print(&state, &placement, &protection, format)?,
-                None => {
-                    output::line(&screen(&state, &placement, &protection, &kubernetes.command()))?;
-                }
-            }
-            !causes::findings(&state, &protection).attention.is_empty()
-        }
-        Target::External(installation) => {
-            Box::pin(external::run(kubernetes, &installation, args.output)).await?
-        }
+    let needs_attention = match &args.cluster {
+        None => Box::pin(overview::run(kubernetes, args)).await?,
+        Some(name) => match Box::pin(Target::find(kubernetes, name)).await? {
+            Target::Cluster(cluster) => Box::pin(of_cluster(kubernetes, cluster, args)).await?,
+            Target::External(it) => Box::pin(external::run(kubernetes, &it, args.output)).await?,
+        },
     };
-    if args.strict && has_entries { Err(Exited(1).into()) } else { Ok(()) }
+    if args.strict && needs_attention { Err(Exited(1).into()) } else { Ok(()) }
 }
 
-fn print(
-    state: &State<'_>,
-    placement: &Placement,
-    protection: &Protection,
-    format: Format,
-) -> Result<()> {
-    let mut object = serde_json::to_value(state.cluster)?;
+async fn of_cluster(
+    kubernetes: &Kubernetes,
+    mut cluster: Box<Cluster>,
+    args: &StatusArgs,
+) -> Result<bool> {
+    cluster.metadata.managed_fields = None;
+    let all = std::slice::from_ref(&*cluster);
+    let (zones, protection, doubts) = tokio::join!(
+        Box::pin(placement::zones(kubernetes, &cluster)),
+        Box::pin(Protection::read(kubernetes, all)),
+        Box::pin(evidence::doubts(kubernetes, all, kubernetes.api().await?)),
+    );
+    let status = verdict::complete(
+        &cluster,
+        doubts.into_iter().flatten().chain(protection.problem(&cluster)),
+    );
+    let (plugin, now) = (kubernetes.command(), output::now());
+    let Some(format) = args.output else {
+        output::line(&screen(&cluster, &status, &zones, &protection, &plugin, now))?;
+        return Ok(status.problems.iter().any(api::resources::status::Problem::needs_attention));
+    };
+    let (mut object, attention) =
+        (serde_json::to_value(&cluster)?, verdict::of(&cluster, &status, &plugin).attention);
     if let Some(fields) = object.as_object_mut() {
-        fields.insert("attention".into(), causes::findings(state, protection).attention.into());
+        fields.insert("attention".into(), attention.as_slice().into());
         fields.insert("deletionProtection".into(), protection.name().into());
-        let answers = outlook::answers(state.cluster, placement, state.now);
-        fields.insert("ifYouLose".into(), serde_json::to_value(answers)?);
-        let command = rebuild::command(state.cluster, placement);
-        fields.extend(command.map(|command| ("rebuild".into(), command.into())));
+        fields.insert(
+            "ifYouLose".into(),
+            serde_json::to_value(outlook::answers(&cluster, &status, &zones, now))?,
+        );
+        fields.extend(
+            rebuild::command(&cluster, &status).map(|command| ("rebuild".into(), command.into())),
+        );
     }
-    output::object(format, &object)
+    output::object(format, &object).map(|()| !attention.is_empty())
 }
 
 /// `plugin` is the start of a command of this plugin.
 fn screen(
-    state: &State<'_>,
-    placement: &Placement,
+    cluster: &Cluster,
+    status: &ClusterStatus,
+    zones: &Zones,
     protection: &Protection,
     plugin: &str,
+    now: Timestamp,
 ) -> String {
-    let (cluster, status, now) = (state.cluster, &state.status, state.now);
-    let findings = causes::findings(state, protection);
+    let (verdict, is_outdated) =
+        (verdict::of(cluster, status, plugin), verdict::is_outdated(status));
     let phase = style(status.phase.map_or("Unknown", Phase::as_str)).bold();
-    let is_green = status.phase == Some(Phase::Running) && findings.attention.is_empty();
+    let is_green = status.phase == Some(Phase::Running) && verdict.attention.is_empty();
     let phase = if is_green { phase.green() } else { phase.yellow() };
     let text = |it: &Option<String>| plain(it.as_deref().unwrap_or("unknown"));
-    let title = format!(
-        "{}/{}: {phase}, {} ready, etcd {}",
-        cluster.namespace().unwrap_or_default(),
-        cluster.name_any(),
-        text(&status.ready),
-        text(&status.current_version)
-    );
-    let mut details = members(state);
-    let mut facts = if state.has_started() { facts(cluster, status, now) } else { source(status) };
-    facts.extend(rebuild::facts(cluster, placement));
+    let state = if is_outdated {
+        style("unknown").bold().yellow().to_string()
+    } else {
+        format!("{phase}, {} ready", text(&status.ready))
+    };
+    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
+    let rehearsal = if cluster.labels().contains_key(REHEARSAL) { " (a rehearsal)" } else { "" };
+    let title =
+        format!("{namespace}/{name}{rehearsal}: {state}, etcd {}", text(&status.current_version));
+    let is_hibernated = verdict::is_hibernated(cluster, status);
+    let mut details = if is_outdated { Vec::new() } else { members(status, is_hibernated) };
+    let mut facts = if status.served { facts(cluster, status, now) } else { source(status) };
+    facts.extend(rebuild::facts(cluster, status));
     facts.extend(protection.fact());
     if !facts.is_empty() {
         details.extend(text::facts(&facts));
     }
-    if state.has_started() {
-        let mut answers = outlook::answers(cluster, placement, now);
-        if state.is_hibernated() {
-            answers.retain(outlook::concerns_stopped_cluster);
-        }
+    if status.served && rehearsal.is_empty() {
+        let mut answers = outlook::answers(cluster, status, zones, now);
+        answers.retain(|it| !is_hibernated || outlook::concerns_stopped_cluster(it));
         details.extend(text::facts(&outlook::table(&answers)));
     }
-    state.verdict(plugin).screen(title, &findings, details)
+    verdict.screen(title, details)
 }
 
-/// The table of members. Without a quorum, each member may be down for a reason of its own.
-fn members(state: &State<'_>) -> Vec<String> {
-    if state.status.member_statuses.is_empty() {
-        return Vec::new();
-    }
-    let mut lines = table(&state.status.member_statuses, state.is_hibernated());
-    if state.reason(AVAILABLE) == reason::NO_QUORUM {
-        lines.extend(causes::ailing(state).into_iter().map(|row| plain(&causes::describe(row))));
-    }
-    lines.push(String::new());
-    lines
-}
-
-fn table(members: &[MemberStatus], is_hibernated: bool) -> Vec<String> {
-    let row = |it: &MemberStatus| {
-        let size = |bytes: Option<i64>| bytes.map_or_default(output::bytes);
-        let (role, health) = if is_hibernated && it.health != Health::Healthy {
-            ("-".to_owned(), "Stopped".to_owned())
-        } else {
-            (format!("{:?}", it.role), format!("{:?}", it.health))
+/// The table of members, and why some are not healthy.
+fn members(status: &ClusterStatus, is_hibernated: bool) -> Vec<String> {
+    let rows = &status.member_statuses;
+    let has_quorum = rows.iter().any(|it| it.health == Health::Healthy)
+        && status.problem(Reason::NoQuorum).is_none();
+    let cells = |it: &MemberStatus| {
+        let is_stopped = is_hibernated && it.health != Health::Healthy;
+        let health = match it.surviving_revision {
+            _ if is_stopped => "Stopped".into(),
+            Some(revision) => format!("Survivor at revision {revision}"),
+            None => format!("{:?}", it.health),
         };
-        let (version, node) =
-            (it.version.clone().unwrap_or_default(), it.node.clone().unwrap_or_default());
+        let role = if has_quorum && !is_stopped { format!("{:?}", it.role) } else { "-".into() };
+        let [size, in_use] = [it.db_size_bytes, it.db_size_in_use_bytes]
+            .map(|bytes| bytes.map_or_default(output::bytes));
         [
             it.name.clone(),
             role,
             health,
-            version,
-            size(it.db_size_bytes),
-            size(it.db_size_in_use_bytes),
-            node,
+            it.version.clone().unwrap_or_default(),
+            size,
+            in_use,
+            it.node.clone().unwrap_or_default(),
         ]
     };
-    let head = ["MEMBER", "ROLE", "HEALTH", "VERSION", "SIZE", "IN USE", "NODE"].map(str::to_owned);
-    let rows: Vec<_> = std::iter::once(head).chain(members.iter().map(row)).collect();
-    let width = |column: usize| {
-        rows.iter().filter_map(|row| row.get(column)).map(String::len).max().unwrap_or(0)
-    };
-    let line = |row: &[String; 7]| {
-        let cells = row
-            .iter()
-            .enumerate()
-            .map(|(column, cell)| format!("{:<1$}", plain(cell), width(column)));
-        cells.collect::<Vec<_>>().join("   ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
+    let table = text::table(
+        ["MEMBER", "ROLE", "HEALTH", "VERSION", "SIZE", "IN USE", "NODE"],
+        rows.iter().map(cells),
+    );
+    let troubles = rows
+        .iter()
+        .filter(|_| !is_hibernated)
+        .filter_map(|it| Some(plain(&format!("{}: {}", it.name, it.message.as_ref()?))));
+    table.into_iter().chain(troubles).chain([String::new()]).filter(|_| !rows.is_empty()).collect()
 }
 
 /// The backup that a cluster will start from.
@@ -173,10 +166,11 @@ fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<text:
     let Some(policy) = &cluster.spec.backup else { return vec![("Backups", "none".into())] };
     let service = status.backup_service_status.clone().unwrap_or_default();
     let restorable = match policy.change_log() {
-        _ if status.conditions.iter().any(|it| text::refutes_range(&it.reason)) => {
+        _ if service.recent_backup.is_none() => "nothing".into(),
+        _ if status.problems.iter().any(|it| text::refutes_range(it.reason.name())) => {
             text::NOT_PROVEN.into()
         }
-        Some(_) if service.change_log.is_none() && service.recent_backup.is_some() => {
+        Some(_) if service.change_log.is_none() => {
             "only the backups; the change log is paused or has not started".into()
         }
         Some(_) => restorable(&service, end_of_log(status), now),
@@ -212,8 +206,8 @@ fn backups(service: &BackupServiceStatus, now: Timestamp) -> String {
     let Some(recent) = &service.recent_backup else { return "none yet".into() };
     let next = match &service.next {
         _ if service.suspended => "; the schedule is suspended".to_owned(),
-        Some(next) => format!("; the next in {}", span(next.0.duration_since(now))),
-        None => String::new(),
+        Some(next) if next.0 > now => format!("; the next in {}", span(next.0.duration_since(now))),
+        _ => String::new(),
     };
     let size = match service.backup_size {
         size if size < 0.1 => "under 0.1".to_owned(),
@@ -230,8 +224,12 @@ fn backups(service: &BackupServiceStatus, now: Timestamp) -> String {
 
 /// Where a log ends that has reported no problem.
 fn end_of_log(status: &ClusterStatus) -> &'static str {
-    let is_silent = status.conditions.iter().any(|it| it.reason == reason::SIDECAR_UNREACHABLE);
-    if is_silent { "when the sidecar stopped answering" } else { "now" }
+    match status.problem_of(BACKUP_HEALTHY).map(|it| it.reason) {
+        _ if verdict::is_outdated(status) => "an unknown time",
+        Some(Reason::SidecarUnreachable) => "when the sidecar stopped answering",
+        Some(_) => "an unknown time",
+        None => "now",
+    }
 }
 
 fn restorable(service: &BackupServiceStatus, end: &str, now: Timestamp) -> String {

@@ -36,7 +36,6 @@ const END_OF_TRANSMISSION: u8 = 4;
 
 pub(crate) type Reader = Pin<Box<dyn AsyncRead + Send>>;
 
-/// The standard input of a command.
 pub(crate) enum Input {
     None,
     File(Reader),

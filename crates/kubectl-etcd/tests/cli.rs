@@ -33,6 +33,6 @@ fn commands_flags_and_formats_are_completed() {
     let link = folder.path().join("kubectl_complete-etcd");
     std::os::unix::fs::symlink(PLUGIN, &link).unwrap();
     assert_eq!(run(&link, &["-n", "shop", "d"]).1, "drill\ndiff\n:4\n");
-    assert_eq!(run(&link, &["restore", "kv", "--fr"]).1, "--from-file\n:4\n");
+    assert_eq!(run(&link, &["restore", "kv", "--fr"]).1, "--from-copy\n--from-file\n:4\n");
     assert_eq!(run(&link, &["status", "kv", "-o", ""]).1, "json\nyaml\n:4\n");
 }

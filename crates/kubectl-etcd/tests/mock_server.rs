@@ -12,6 +12,8 @@ mod installation;
 mod resolve;
 #[path = "mock_server/restore.rs"]
 mod restore;
+#[path = "mock_server/status.rs"]
+mod status;
 
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
@@ -375,7 +377,11 @@ impl Server {
 
 fn http(code: u16, body: &str) -> String {
     let size = body.len();
-    format!("HTTP/1.1 {code} -\r\nConnection: close\r\nContent-Length: {size}\r\n\r\n{body}")
+    // Far from this machine's clock, which must not count.
+    let date = "Tue, 24 Nov 2026 03:00:00 GMT";
+    format!(
+        "HTTP/1.1 {code} -\r\nConnection: close\r\nDate: {date}\r\nContent-Length: {size}\r\n\r\n{body}"
+    )
 }
 
 async fn send(socket: &mut Socket, channel: u8, data: impl AsRef<[u8]>) -> Option<()> {

@@ -76,9 +76,7 @@ pub use members::descriptions::list;
 pub use members::quorum_loss::{approval, is_all_lost};
 pub use members::revisions::MAX_LAG;
 pub use recovering::last_resort::last_resort;
-pub use recovering::recovery::recovery_needs_approval;
-pub use running::rollout::{image_for_new_pods, rollout_problem, version_refusal};
-pub use running::rollout::{refusal_needs_user, rollout_needs_user};
+pub use running::rollout::{image_for_new_pods, refusal_needs_user, version_refusal};
 pub use values::backups::{
     Archive, BackupRef, DataPosition, OrderRetry, OrderState, OrderStep, ReadBack, RestoreSource,
     UnusableBackup,
@@ -97,7 +95,9 @@ pub use values::observed::{
     Member, MemberPod, MemberVolume, Members, Membership, Observed, PodRole, PodState, Sharing,
     quorum,
 };
-pub use values::plan::{ImageToPull, Phase, Plan, PodData, RecordChange, Requeue, Step};
+pub use values::plan::{
+    ImageToPull, Phase, Plan, PodData, RecordChange, Requeue, Step, StoppedRollout,
+};
 pub use values::preflight::Preflight;
 pub use values::prospect::{Exception, Prospect};
 pub use values::question::{Question, Subject, resolve_command};

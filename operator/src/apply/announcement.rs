@@ -39,8 +39,7 @@ pub async fn send(
     }
     let Some(announcement) = announcement(at, current) else { return Ok(()) };
     let Some(sidecar) = at.sidecar().await? else { return Ok(()) };
-    let what = "announcing the restored cluster";
-    sidecar.announce(&announcement).await.map_err(|source| Error::Sidecar { what, source })
+    sidecar.announce(&announcement).await.map_err(Error::sidecar("announcing the restored cluster"))
 }
 
 /// The sidecar of a new cluster starts after the restore, and so with the right configuration.

@@ -11,9 +11,9 @@
 
 mod backup;
 
-use api::names::condition::{self, reason};
 use api::names::objects;
-use api::resources::status::RestoreCause;
+use api::names::reason::{Need, Reason};
+use api::resources::status::{Problem, RestoreCause};
 use etcd::{ClusterId, Login, MemberClient};
 use jiff::SignedDuration;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -32,7 +32,7 @@ use crate::observe::clients::last_authentication::{
 };
 use crate::observe::state::ClusterState;
 use crate::sidecar::pins::cluster_in;
-use crate::spec::{Effective, SpecProblem};
+use crate::spec::Effective;
 use crate::status::outcome::StepOutcome;
 
 /// Turns authentication on before a step that lets clients reach a first member, whether that is empty or restored. The
@@ -48,7 +48,7 @@ pub async fn before_clients(
     let wait = |why: &str| Ok(Some(StepOutcome::NotYet(why.to_owned())));
     let Some((members, member)) = &current.etcd.list else { return wait("etcd does not answer") };
     let what = "checking whether authentication is on";
-    if member.auth_state().await.map_err(|source| Error::Etcd { what, source })?.is_enabled {
+    if member.auth_state().await.map_err(Error::etcd(what))?.is_enabled {
         return Ok(None);
     }
     let Some(users) = &current.certificates.users else {
@@ -76,7 +76,7 @@ pub async fn follow_spec(
     current: &ClusterState,
     plan: &Plan,
     last: &mut LastAuthentication,
-) -> Option<SpecProblem> {
+) -> Option<Problem> {
     let is_on = current.cluster.spec.auth.as_ref()?.enabled?;
     if current.refuses_operator() {
         // The condition names that cause.
@@ -89,6 +89,16 @@ pub async fn follow_spec(
     }
     let etcd = current.etcd.list.as_ref().map(|(members, _)| members.cluster_id.0);
     let is_on_already = is_on && (was_on(current) || etcd.is_some_and(|id| last.has_enabled(id)));
+    // Authentication is switched last. Until then, the cause is whatever keeps the members from running.
+    let is_due = plan.phase == Phase::Running
+        || plan.phase == Phase::Paused && current.observed.has_served();
+    let waiting = |message| {
+        Problem::new(Reason::AuthWaiting, message).needing(if is_due {
+            Need::Work
+        } else {
+            Need::Time
+        })
+    };
     let is_restoring = current.observed.record.restore.is_some();
     let may_change = may_change(plan.phase, is_on_already && !is_restoring);
     let member = current.etcd.list.as_ref().filter(|_| may_change);
@@ -119,7 +129,7 @@ pub async fn follow_spec(
                     if was_found_on && may_get_roles(current) {
                         let pending = backup::pending(at, current, ClusterId(wanted.cluster_id));
                         if let Some(message) = Box::pin(pending).await {
-                            return Some(problem(reason::WAITING, message));
+                            return Some(waiting(message));
                         }
                     }
                     last.note(wanted, now());
@@ -127,22 +137,18 @@ pub async fn follow_spec(
                 }
                 // A member that does not answer now is asked again.
                 Err(Error::Etcd { source, .. }) if is_on_already && !is_refusal(&source) => None,
-                Err(error) => Some(problem(reason::AUTH_REQUIRED, error.message())),
+                Err(error) => Some(Problem::new(Reason::AuthRequired, error.message())),
             };
         }
     };
     let verb = if is_on { "on" } else { "off" };
     let message = format!("etcd's authentication will be turned {verb} once {waits_for}");
-    (!is_on_already).then(|| problem(reason::WAITING, message))
+    (!is_on_already).then(|| waiting(message))
 }
 
 /// Once authentication is on, applications need the password of their Secret also while a member is missing.
 fn may_change(phase: Phase, is_on: bool) -> bool {
     phase == Phase::Running || is_on && phase != Phase::Paused
-}
-
-fn problem(reason: &'static str, message: String) -> SpecProblem {
-    SpecProblem { condition: condition::AUTH_READY, reason, message, blocks: false }
 }
 
 fn is_refusal(error: &etcd::Error) -> bool {
@@ -180,8 +186,7 @@ async fn set_up(
 ) -> Result<bool, Error> {
     let (user, restored) = (users.clients.name(), restored_user(current));
     if is_first && has_own_history(current) {
-        let what = "reading the clients' user";
-        let roles = member.roles(user).await.map_err(|source| Error::Etcd { what, source })?;
+        let roles = member.roles(user).await.map_err(Error::etcd("reading the clients' user"))?;
         if roles.is_none() {
             // Nobody has narrowed a user that was never ready, so an earlier recovery makes no difference.
             return Box::pin(switch_on(member, users, None)).await;
@@ -189,7 +194,7 @@ async fn set_up(
     }
     if let Some(restored) = restored.as_deref().filter(|_| is_first && is_just_restored(current)) {
         let what = "limiting the clients' user to the roles of the source";
-        narrow(member, user, restored).await.map_err(|source| Error::Etcd { what, source })?;
+        narrow(member, user, restored).await.map_err(Error::etcd(what))?;
     }
     Box::pin(switch_on(member, users, restored.as_deref())).await
 }
@@ -201,7 +206,7 @@ async fn switch_on(
     users: &EtcdUsers,
     restored: Option<&str>,
 ) -> Result<bool, Error> {
-    let failed = |source| Error::Etcd { what: "switching authentication on", source };
+    let failed = Error::etcd("switching authentication on");
     let EtcdUsers { root, clients } = users;
     if member.try_login(root).await.map_err(failed)? == Login::Off {
         let enabled = async {
@@ -303,7 +308,7 @@ async fn switch_off(
     cluster: &Effective,
     member: &MemberClient,
 ) -> Result<(), Error> {
-    let failed = |source| Error::Etcd { what: "switching authentication off", source };
+    let failed = Error::etcd("switching authentication off");
     member.disable_authentication().await.map_err(failed)?;
     connection::forget_user(&SecretStore::new(client, cluster), cluster).await
 }

@@ -18,13 +18,13 @@ use crate::error::Error;
 use crate::k8s::cache::Cache;
 use crate::k8s::objects::Objects;
 use crate::observe::members::refused_sizes::RefusedSizes;
+use crate::observe::pods::volumes::requested;
 use crate::resources::sidecar::volume;
 use crate::spec::Effective;
 use crate::spec::backup::BackupVolume;
 
 const KIND: &str = "PersistentVolumeClaim";
 
-/// The `PersistentVolumeClaim` of one cluster's backup volume.
 pub struct BackupClaim<'a> {
     claims: Objects<PersistentVolumeClaim>,
     cluster: &'a Effective,
@@ -32,7 +32,6 @@ pub struct BackupClaim<'a> {
 }
 
 impl<'a> BackupClaim<'a> {
-    /// For the backup volume of this cluster.
     pub fn new(client: &Client, cluster: &'a Effective) -> Self {
         let claims = Objects::new(client, &cluster.name.namespace);
         Self { claims, cluster, name: objects::backup_claim(&cluster.name.name) }
@@ -144,7 +143,6 @@ fn class(claim: &PersistentVolumeClaim) -> Option<&str> {
     claim.spec.as_ref()?.storage_class_name.as_deref()
 }
 
-/// The name of the volume, or a placeholder for a command.
 fn volume_name(claim: &PersistentVolumeClaim) -> String {
     let bound = claim.spec.as_ref().and_then(|spec| spec.volume_name.clone());
     bound.unwrap_or_else(|| "VOLUME".into())
@@ -159,9 +157,4 @@ fn phase(claim: &PersistentVolumeClaim) -> Option<&str> {
 fn can_grow(claim: &PersistentVolumeClaim, volume: &BackupVolume) -> bool {
     let asks = requested(claim).and_then(bytes);
     phase(claim) == Some("Bound") && asks.is_some_and(|asks| asks < volume.bytes())
-}
-
-fn requested(claim: &PersistentVolumeClaim) -> Option<&str> {
-    let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
-    requests.get("storage").map(|quantity| quantity.0.as_str())
 }

@@ -57,7 +57,7 @@ pub async fn back_up(
     let order = BackupOrder { reason: "on-demand".into(), ..BackupOrder::default() };
     let what = "ordering a backup after the removal of a corrupt member";
     let ordered = sidecar.order(&id, &order, Duration::ZERO).await;
-    ordered.map(drop).map_err(|source| Error::Sidecar { what, source })
+    ordered.map(drop).map_err(Error::sidecar(what))
 }
 
 async fn write(

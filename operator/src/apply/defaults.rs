@@ -24,8 +24,8 @@ use crate::spec::{Spec, source};
 
 /// Returns whether the status was written.
 pub async fn record(client: &Client, caches: &Caches, cluster: &Cluster) -> Result<bool, Error> {
-    let records = cluster.status.as_ref().and_then(|status| status.records.as_ref());
-    let is_recorded = records.is_some_and(|records| records.defaults.is_some());
+    let is_recorded =
+        crate::record::records(cluster).is_some_and(|records| records.defaults.is_some());
     if recorded(cluster).is_some() || is_recorded && source::has_begun(cluster) {
         return Ok(false);
     }

@@ -16,6 +16,7 @@ use api::sidecar_protocol::{BackupOrder, store_identity};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::Phase;
+use turns::Turns;
 
 use crate::apply::corrupt_members;
 use crate::apply::sidecar::BackupContext;
@@ -33,7 +34,6 @@ use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::drill::{Drills, validate};
 use crate::status::drills::{DrillState, Ended, due, moved_stores, record};
-use turns::Turns;
 
 /// The UIDs of the clusters whose drill runs.
 pub fn running(caches: &Caches) -> HashSet<String> {
@@ -47,17 +47,11 @@ fn addresses(backup: &ValidatedBackup) -> Vec<String> {
     std::iter::once(&backup.store).chain(copy).map(|url| store_identity(url)).collect()
 }
 
-/// Runs the drills of one cluster.
 pub struct DrillRunner<'a> {
-    /// The cluster and its sidecar.
     pub at: &'a BackupContext<'a>,
-    /// What was observed of the cluster.
     pub current: &'a ClusterState,
-    /// What is known of its backups.
     pub backups: &'a BackupState,
-    /// The queue of all clusters.
     pub turns: &'a Turns,
-    /// The image with `etcd-restore-init`.
     pub init_image: &'a str,
 }
 
@@ -135,7 +129,7 @@ impl DrillRunner<'_> {
             let Some(sidecar) = self.at.sidecar().await? else { return Ok(()) };
             let recorded =
                 sidecar.as_ref().clone().in_store(&row.store).record_drill(&id, &verdict).await;
-            recorded.map_err(|source| Error::Sidecar { what: "recording a drill", source })?;
+            recorded.map_err(Error::sidecar("recording a drill"))?;
         }
         fault::point("after-drill-verdict");
         rows.retain(|other| other.store != row.store);
@@ -159,11 +153,8 @@ impl DrillRunner<'_> {
             DrillRun { store, request: drills.request.as_deref(), init_image: self.init_image };
         fault::point("before-drill");
         let Some(report) = Box::pin(self.create(backup, &run)).await? else { return Ok(()) };
-        self.record(
-            Ended { store: store.to_owned(), time: now(), request: drills.request.clone(), report },
-            rows,
-        )
-        .await
+        let (store, request) = (store.to_owned(), drills.request.clone());
+        self.record(Ended { store, time: now(), request, report }, rows).await
     }
 
     /// Orders the fresh backup that a failed drill waits for. The same ID gives the same backup.
@@ -175,28 +166,17 @@ impl DrillRunner<'_> {
         let Some(sidecar) = self.at.sidecar().await? else { return Ok(()) };
         let order = BackupOrder { reason: "on-demand".into(), ..BackupOrder::default() };
         let ordered = sidecar.order(&format!("drill-{failed}"), &order, Duration::ZERO).await;
-        ordered.map(drop).map_err(|source| Error::Sidecar {
-            what: "ordering a backup after a failed drill",
-            source,
-        })
+        ordered.map(drop).map_err(Error::sidecar("ordering a backup after a failed drill"))
     }
 
     /// The newest backup in a store. `None` while the sidecar cannot serve a drill, also because it is being replaced.
     fn newest(&self, store: &str) -> Option<&str> {
-        let status = self
-            .backups
-            .seen
-            .status
-            .as_deref()
-            .filter(|_| self.backups.seen.unreachable.is_none())?;
-        let sidecar = self.at.cached(
-            &self.at.caches.deployments,
-            &objects::backup_sidecar(&self.current.name.name),
-        )?;
-        let rollout = sidecar
-            .status
-            .as_ref()
-            .filter(|it| it.observed_generation == sidecar.metadata.generation)?;
+        let seen = &self.backups.seen;
+        let status = seen.status.as_deref().filter(|_| seen.unreachable.is_none())?;
+        let name = objects::backup_sidecar(&self.current.name.name);
+        let sidecar = self.at.cached(&self.at.caches.deployments, &name)?;
+        let generation = sidecar.metadata.generation;
+        let rollout = sidecar.status.as_ref().filter(|it| it.observed_generation == generation)?;
         if [rollout.replicas, rollout.updated_replicas, rollout.available_replicas] != [Some(1); 3]
         {
             return None;

@@ -18,13 +18,10 @@ pub const CREATING_A_CLAIM: &str = "creating a claim";
 
 /// Dry runs for the member with this number. Each fails if the object is refused or if the call fails.
 pub struct DryRun<'a> {
-    /// The Kubernetes API.
     pub client: &'a Client,
     /// The spec of new members.
     pub cluster: &'a Effective,
-    /// Image of the guard.
     pub init_image: &'a str,
-    /// The member's number.
     pub number: u32,
 }
 

@@ -15,7 +15,6 @@ use crate::k8s::objects::Objects;
 use crate::observe::pods::foreign_data::{is_accepted, refusal};
 use crate::observe::state::ClusterState;
 
-/// Whether a guard has refused the data on this PVC.
 pub fn is_noted(claim: &PersistentVolumeClaim) -> bool {
     claim.annotations().contains_key(FOREIGN_DATA)
 }

@@ -8,10 +8,8 @@ use planner::names::ClusterName;
 use crate::observe::etcd::EtcdState;
 use crate::observe::old_cluster::old_members::is_own;
 
-/// The state of the membership.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Left {
-    /// Only old members are left.
     OldMembers,
     /// The Cluster had no old members any more, and keeps its own.
     OwnMembers,

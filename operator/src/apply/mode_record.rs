@@ -26,7 +26,6 @@ use crate::resources::volume::mode_annotations;
 use crate::spec::Effective;
 use crate::spec::modes::{self, RequestedVolume, recorded};
 
-/// The record that the status should have, if it has another one.
 pub fn due(cluster: &Effective, current: &ClusterState) -> Option<MemberModes> {
     let is_adopting = current.cluster.status.as_ref().is_some_and(|it| it.adoption.is_some());
     if cluster.desired.paused || is_adopting || !has_data(current) {
@@ -73,7 +72,7 @@ fn next_tls(
     let present = present(cluster, current);
     let wanted = cluster.tls_progress.wanted;
     let Some(before) = before else { return TlsModes::first(&present.modes, wanted) };
-    let has_obstacle = cluster.problems.iter().any(|problem| problem.condition == TLS_READY);
+    let has_obstacle = cluster.problems.iter().any(|problem| problem.condition() == TLS_READY);
     let wanted = if has_obstacle { before.new } else { wanted };
     Some(before.next(&present, wanted, may_open(current)))
 }

@@ -105,7 +105,6 @@ pub async fn add_service_labels(
     Ok(())
 }
 
-/// Applies one object of the cluster.
 pub async fn apply_one<K: Namespaced + Serialize + Cached>(
     client: &Client,
     cache: &Cache<K>,
@@ -162,7 +161,6 @@ fn is_applied<K: Resource + Serialize>(wanted: &K, there: &K) -> bool {
         && is_contained(&wanted_json, &there_json)
 }
 
-/// The kind, as messages name it.
 fn kind<K: Resource<DynamicType = ()>>() -> &'static str {
     match K::kind(&()).as_ref() {
         "Service" => "Service",

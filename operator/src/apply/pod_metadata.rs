@@ -15,14 +15,13 @@ use kube::{Client, ResourceExt};
 use serde_json::{Map, Value, json};
 
 use crate::error::Error;
+use crate::k8s::is_refused;
 use crate::k8s::objects::Objects;
-use crate::k8s::{is_not_found, is_refused};
 use crate::observe::state::ClusterState;
 use crate::resources::pod::{ManagedKeys, managed_keys};
 use crate::resources::pod_settings::without_time_limits;
 use crate::spec::Effective;
 
-/// Applies the spec's metadata to the pods that exist.
 pub async fn follow_spec(
     client: &Client,
     cluster: &Effective,
@@ -32,11 +31,11 @@ pub async fn follow_spec(
     let staying = current.pods.values().filter(|pod| pod.metadata.deletion_timestamp.is_none());
     for pod in staying {
         if let Some(meta) = difference(pod, cluster) {
-            patch(&pods, pod, json!({"metadata": meta}), "labelling a pod").await?;
+            pods.patch_if_there(pod.as_ref(), json!({"metadata": meta}), "labelling a pod").await?;
         }
         if let Some(all) = without_time_limits(cluster, pod) {
             let change = json!({"spec": {"tolerations": all}});
-            match patch(&pods, pod, change, "changing a pod's tolerations").await {
+            match pods.patch_if_there(pod.as_ref(), change, "changing a pod's tolerations").await {
                 // Then the pod keeps the tolerations that Kubernetes has set, until it is
                 // recreated.
                 Err(error) if is_refused(&error) => {}
@@ -45,18 +44,6 @@ pub async fn follow_spec(
         }
     }
     Ok(())
-}
-
-async fn patch(
-    pods: &Objects<Pod>,
-    pod: &Pod,
-    change: Value,
-    what: &'static str,
-) -> Result<(), Error> {
-    match pods.patch(pod, change, what).await {
-        Err(error) if !is_not_found(&error) => Err(error),
-        _ => Ok(()),
-    }
 }
 
 /// The change of a pod's metadata, as a merge patch.

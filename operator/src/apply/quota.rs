@@ -25,7 +25,6 @@ pub trait Counted {
     fn counts_beside(&self, next: &Self, name: &str) -> bool;
 }
 
-/// Whether a quota without room refuses the object.
 pub fn is_exceeded(error: &Error) -> bool {
     message(error).contains(EXCEEDED)
 }

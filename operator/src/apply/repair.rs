@@ -52,7 +52,7 @@ pub async fn back_up(
     // An order that has ended is not repeated, so each attempt has its own ID.
     for attempt in 0..ATTEMPTS {
         let ordered = sidecar.order(&format!("{name}-{attempt}"), &order, Duration::ZERO).await;
-        let request = ordered.map_err(|source| Error::Sidecar { what, source })?;
+        let request = ordered.map_err(Error::sidecar(what))?;
         let failed = request.failed.map(|time| (time, FIRST_PAUSE.saturating_mul(1 << attempt)));
         let ended = failed.or(request.backup.map(|it| (it.finish_time, pause_after(attempt + 1))));
         if ended.is_none_or(|(time, pause)| now().duration_since(time) < pause) {

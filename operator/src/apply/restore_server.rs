@@ -15,10 +15,12 @@ use planner::NodeState;
 
 use crate::apply::objects::apply_one;
 use crate::apply::sidecar::BackupContext;
+use crate::certificates::sidecar_secrets::SidecarSecrets;
 use crate::clock;
 use crate::error::Error;
+use crate::k8s::containers::{condition, is_finished, is_running};
 use crate::k8s::delete::remove;
-use crate::observe::nodes::{Nodes, by_pod};
+use crate::observe::nodes::Nodes;
 use crate::observe::pods::kubelet_message::why_waiting;
 use crate::observe::scheduler_message::without_preemption;
 use crate::resources::sidecar::container::COPY;
@@ -29,9 +31,7 @@ use crate::spec::Effective;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::restore::BackupQuery;
 
-/// The restore server of one cluster.
 pub struct RestoreServer<'a> {
-    /// The cluster and its backups.
     pub backups: &'a BackupContext<'a>,
 }
 
@@ -52,7 +52,8 @@ impl RestoreServer<'_> {
         let deployment = Box::pin(at.accepted_deployment(&place, deployment)).await;
         if !self.is_applied(&deployment) {
             fault::point("before-reader");
-            Box::pin(at.apply_restore_certificate()).await?;
+            let secrets = SidecarSecrets::new(at.client, at.cluster);
+            Box::pin(secrets.ensure_reader(&at.memory.defaults.namespace, clock::now())).await?;
             fault::point("reader-secrets");
         }
         Box::pin(apply_one(at.client, &at.caches.config_maps, at.cluster, map)).await?;
@@ -170,7 +171,7 @@ impl RestoreServer<'_> {
         }
         if at.cached(&caches.config_maps, &name).is_some() {
             // Last: while the ConfigMap is there, the next reconcile tries all of this again.
-            at.remove_restore_certificate().await?;
+            SidecarSecrets::new(client, at.cluster).remove_reader().await?;
             fault::point("reader-secret-gone");
             remove::<ConfigMap>(client, namespace, uid, &name).await?;
             fault::point("reader-gone");
@@ -212,7 +213,7 @@ impl RestoreServer<'_> {
         let mut pods = self.backups.caches.pods.of_cluster(&cluster.name);
         pods.retain(|pod| {
             selector.iter().all(|(key, value)| pod.labels().get(key) == Some(value))
-                && !has_ended(pod)
+                && !is_finished(pod)
         });
         pods
     }
@@ -226,11 +227,8 @@ impl RestoreServer<'_> {
 
     fn node_state(&self, pod: &Pod) -> NodeState {
         let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
-        let state = node.map(|node| Nodes::cached(self.backups.caches).state(node));
-        match state {
-            Some(NodeState::Unknown) => by_pod(pod, clock::now()),
-            state => state.unwrap_or(NodeState::Unknown),
-        }
+        let nodes = Nodes::cached(self.backups.caches);
+        node.map_or(NodeState::Unknown, |node| nodes.state_of_pod(node, pod, clock::now()))
     }
 }
 
@@ -253,17 +251,10 @@ fn is_made_from(pod: &Pod, triggers: &RestartTriggers) -> bool {
     triggers.annotations().iter().all(|(key, value)| pod.annotations().get(key) == Some(value))
 }
 
-fn has_ended(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-    matches!(phase, Some("Failed" | "Succeeded"))
-}
-
 fn has_started(pod: &Pod) -> bool {
     let containers = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref());
-    let has_started = containers.into_iter().flatten().any(|container| {
-        let runs = container.state.as_ref().is_some_and(|state| state.running.is_some());
-        runs || container.restart_count > 0
-    });
+    let has_started =
+        containers.into_iter().flatten().any(|it| is_running(it) || it.restart_count > 0);
     has_started && pod.metadata.deletion_timestamp.is_none()
 }
 
@@ -290,9 +281,7 @@ fn node_problem(node: &str, state: &NodeState) -> Option<String> {
 
 fn pod_problem(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
-    let mut conditions = status.conditions.iter().flatten();
-    let unscheduled = conditions.find(|one| one.type_ == "PodScheduled" && one.status != "True");
-    if let Some(unscheduled) = unscheduled {
+    if let Some(unscheduled) = condition(pod, "PodScheduled").filter(|it| it.status != "True") {
         return unscheduled.message.as_deref().map(without_preemption);
     }
     if let Some(why) = failed_copy(status) {
@@ -318,8 +307,8 @@ fn volume(pod: &Pod) -> Option<String> {
     let spec = pod.spec.as_ref()?;
     let (node, claim) = (spec.node_name.as_ref()?, claims(spec.volumes.iter().flatten()).next()?);
     Some(format!(
-        " on node {node}, for the volume of PersistentVolumeClaim {claim}: if the volume is attached to another node, \
-         the pod starts once it is released (see `kubectl -n {} describe pod {}`)",
+        " on node {node}, for the volume of PersistentVolumeClaim {claim}; to see whether the volume is attached \
+         to another node, run `kubectl -n {} describe pod {}`",
         pod.namespace().unwrap_or_default(),
         pod.name_any()
     ))

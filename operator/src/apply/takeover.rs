@@ -15,24 +15,20 @@ use api::names::{annotations, labels};
 use api::resources::Cluster;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Client, ResourceExt};
-use planner::names::ClusterName;
 #[cfg(test)]
 use serde_json::Value;
 use serde_json::json;
 
-use crate::clock;
 use crate::error::Error;
 use crate::k8s::cluster_status;
+use crate::k8s::name_of;
 use crate::k8s::objects::Objects;
 use crate::k8s::watches::Caches;
 use crate::observe::earlier_cluster::EarlierCluster;
 use crate::resources::owner::owned_by;
-#[cfg(test)]
-use crate::spec::SpecProblem;
 use crate::spec::confirmation::is_confirmed;
 use crate::spec::source::{self, Search};
 use crate::spec::{Spec, origin};
-use crate::status::later_data;
 
 /// Takes over what an earlier cluster has left, if the user has approved that. Returns whether
 /// anything was changed: the caches do not contain the changes yet.
@@ -80,10 +76,7 @@ async fn reserve(
     cluster: &Cluster,
     earlier: &EarlierCluster,
 ) -> Result<bool, Error> {
-    let name = ClusterName {
-        namespace: cluster.namespace().unwrap_or_default(),
-        name: cluster.name_any(),
-    };
+    let name = name_of(cluster);
     let claims = earlier.claims.iter().map(|it| it.labels());
     let all = claims.chain(earlier.pods.iter().map(|it| it.labels()));
     let used: BTreeSet<u32> =
@@ -93,8 +86,8 @@ async fn reserve(
     let mut status = before.clone();
     status.next_member = status.next_member.max(next.unwrap_or_default());
     // With the volumes, the cluster counts as one that has served, and would not be compared with its stores.
-    if !status.served && origin::open_condition(cluster).is_none() {
-        status.conditions.extend(later_data::of_new_cluster(cluster, clock::now()));
+    if !status.served && crate::spec::source::needs_comparison(cluster) {
+        status.records_mut().is_comparing = true;
     }
     // Volumes that have appeared since the search for data must be asked about.
     let is_declined =

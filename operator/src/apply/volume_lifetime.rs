@@ -7,9 +7,9 @@ use kube::{Client, ResourceExt};
 use serde_json::json;
 
 use crate::error::Error;
+use crate::k8s::finalizer;
 use crate::k8s::objects::Objects;
 use crate::k8s::owner::is_owned;
-use crate::k8s::{finalizer, is_not_found};
 use crate::observe::pods::volumes::MemberVolumes;
 use crate::observe::state::ClusterState;
 
@@ -22,10 +22,7 @@ pub async fn disown(client: &Client, uid: &str, claims: &MemberVolumes) -> Resul
         // Argo CD deletes an object with this label and without an owner, so one write removes both.
         let change = json!({"metadata": {"ownerReferences": others, "labels": {INSTANCE: null}}});
         let api = Objects::<PersistentVolumeClaim>::in_namespace_of(client, claim.as_ref());
-        match api.patch(claim.as_ref(), change, "removing the owner of a claim").await {
-            Err(error) if !is_not_found(&error) => return Err(error),
-            _ => {}
-        }
+        api.patch_if_there(claim.as_ref(), change, "removing the owner of a claim").await?;
     }
     Ok(())
 }
@@ -70,7 +67,6 @@ pub async fn end_inherited_freeze(client: &Client, current: &ClusterState) -> Re
     let Some((_, etcd)) = current.etcd.list.as_ref().filter(|_| is_noted && may_end) else {
         return Ok(());
     };
-    let what = "ending the freeze of etcd";
-    etcd.unfreeze().await.map_err(|source| Error::Etcd { what, source })?;
+    etcd.unfreeze().await.map_err(Error::etcd("ending the freeze of etcd"))?;
     note_freeze(client, &current.claims, false).await
 }

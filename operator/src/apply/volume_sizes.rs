@@ -25,7 +25,6 @@ use crate::observe::state::ClusterState;
 use crate::resources::volume::member_claim;
 use crate::spec::{Effective, VolumeSettings, size};
 
-/// Applies the spec to the `PersistentVolumeClaims` that exist.
 pub async fn follow_spec(
     client: &Client,
     cluster: &Effective,

@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use api::names::condition::{BACKUP_HEALTHY, TLS_READY, reason, status};
+use api::names::condition::{BACKUP_HEALTHY, TLS_READY, status};
+use api::names::reason::Reason;
 use api::resources::spec::{AuthPolicy, JwtPolicy, ServicePolicy, TlsPolicy};
 use api::resources::{Cluster, ClusterSpec};
 use etcd::User;
@@ -42,29 +43,22 @@ const REREAD_WITH_PROBLEM: SignedDuration = SignedDuration::from_secs(5);
 /// Failed reads are reported after this time. An API server that restarts is back sooner.
 const REPORTED_AFTER: SignedDuration = SignedDuration::from_mins(10);
 
-/// The certificates of one cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Certificates {
     /// For the pods.
     pub tls: TlsSettings,
-    /// The operator's connections to etcd. `None` if it has no certificate for them.
     pub connections: Option<EtcdConnections>,
     /// The same for members that an adopted etcd cluster had before. Their logins are kept apart, since the
     /// connections to pods that are gone are closed.
     pub old_members: Option<EtcdConnections>,
-    /// What is wrong with certificates and credentials.
     pub problems: Vec<CertificateProblem>,
-    /// A sentence for the user, for example that a certificate ends soon.
     pub notice: Option<String>,
     /// UIDs of the pods that have to be recreated, so that etcd loads what the Secrets hold.
     pub outdated_pods: Vec<String>,
     /// etcd's users while the operator manages its authentication.
     pub users: Option<EtcdUsers>,
-    /// Whether the operator's certificate names etcd's user root.
     pub is_root: bool,
-    /// Changes with the user or the password with which the operator logs in.
     pub user_fingerprint: Option<String>,
-    /// The user's server certificate, as etcd's JSON API uses it.
     pub gateway: Option<Gateway>,
     /// Whether some members are still plain, so that nothing depends on the certificates.
     pub is_starting: bool,
@@ -73,12 +67,13 @@ pub struct Certificates {
 impl Certificates {
     /// The first problem with certificates that the cluster depends on. Those with credentials do not count.
     pub fn problem(&self) -> Option<&CertificateProblem> {
-        self.problems.iter().find(|problem| problem.condition == TLS_READY && !self.is_starting)
+        self.problems
+            .iter()
+            .find(|problem| problem.reason.row().condition == TLS_READY && !self.is_starting)
     }
 
-    /// Whether all certificates of the spec can be used.
     pub fn are_usable(&self) -> bool {
-        self.problems.iter().all(|problem| problem.condition != TLS_READY)
+        self.problems.iter().all(|problem| problem.reason.row().condition != TLS_READY)
     }
 
     /// Adds the judgement of what the members use.
@@ -97,7 +92,6 @@ impl Certificates {
     }
 }
 
-/// What is remembered of one cluster.
 #[derive(Clone, Default)]
 pub struct CachedCertificates {
     last: Option<LastRead>,
@@ -110,7 +104,6 @@ struct LastRead {
     policy: CertificatePolicy,
     own: Option<SecretContent>,
     user: Option<User>,
-    /// Whether the Secrets had a problem with the operator's certificate.
     has_own_problem: bool,
     certificates: Arc<Certificates>,
 }
@@ -171,10 +164,9 @@ pub async fn ensure(
         return Ok(Arc::new(Certificates::plain()));
     }
     // The sidecar may be the first to see a changed password, since the kubelet updates its files.
-    let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
-    let backups = conditions.find(|it| it.type_ == BACKUP_HEALTHY);
-    let backups_fail = backups.is_some_and(|it| it.status == status::FALSE);
-    let is_sidecar_silent = backups.is_some_and(|it| it.reason == reason::SIDECAR_UNREACHABLE);
+    let backups = cluster.status.as_ref().and_then(|status| status.problem_of(BACKUP_HEALTHY));
+    let backups_fail = backups.is_some_and(|it| it.status() == status::FALSE);
+    let is_sidecar_silent = backups.is_some_and(|it| it.reason == Reason::SidecarUnreachable);
     let freshness = if backups_fail { ReadFrom::Fresh } else { freshness };
     let now = clock::now();
     let last = memory.last.as_ref().filter(|last| last.policy == policy);
@@ -243,9 +235,10 @@ impl LastRead {
     }
 }
 
-/// Whether the operator's own certificate has a problem.
 fn has_own_problem(problems: &[CertificateProblem]) -> bool {
-    problems.iter().any(|problem| problem.condition == TLS_READY && !problem.concerns_members)
+    problems
+        .iter()
+        .any(|problem| problem.reason.row().condition == TLS_READY && !problem.concerns_members)
 }
 
 /// The certificates to work with. What cannot be used now does not replace what was used before.
@@ -312,7 +305,6 @@ pub struct CertificateCache {
 }
 
 impl CertificateCache {
-    /// Remembers nothing yet.
     pub fn new(domain: String, validity: Validity) -> Self {
         Self { settings: CertificateSettings { domain, validity }, clusters: Mutex::default() }
     }
@@ -324,7 +316,6 @@ impl CertificateCache {
         Self::new("cluster.local".into(), Validity { leaf: year, ca: year * 10 })
     }
 
-    /// As [`ensure`].
     pub async fn ensure(
         &self,
         client: &Client,
@@ -347,7 +338,6 @@ impl CertificateCache {
         self.all().retain(|uid, _| is_there(uid));
     }
 
-    /// The connections to the members of the cluster with this UID.
     pub fn access(&self, uid: &str) -> Option<EtcdConnections> {
         self.all().get(uid)?.connections()
     }

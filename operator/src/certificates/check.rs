@@ -16,16 +16,12 @@ use crate::certificates::x509::chain;
 /// How a certificate is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CertificateUse<'a> {
-    /// By a server with this host name.
     As(&'a str),
-    /// By a client.
     ByClient,
 }
 
-/// Why a certificate cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedCertificate {
-    /// What is wrong, and what the user has to do.
     pub message: String,
     /// Only the names are wrong, so that other names may be covered.
     pub is_name: bool,

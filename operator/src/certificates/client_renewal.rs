@@ -24,5 +24,5 @@ pub fn event(connection: &Secret, certificates: &Data) -> Option<ClusterEvent> {
         connection.name_any(),
         until.strftime("%Y-%m-%d at %H:%M UTC")
     );
-    Some(ClusterEvent { warning: false, reason: "CertificateRenewed", note, pod: None })
+    Some(ClusterEvent::normal("CertificateRenewed", note))
 }

@@ -25,10 +25,8 @@ pub const USER: [&str; 2] = ["username", "password"];
 /// The other keys that the operator writes. More keys are the user's.
 const KEYS: [&str; 6] = [ENDPOINTS, TRUSTED, CURRENT.0, CURRENT.1, GATEWAY.0, GATEWAY.1];
 
-/// The users that etcd has while the operator manages its authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdUsers {
-    /// The user root.
     pub root: User,
     /// The user of the clients. It has the name in their certificate.
     pub clients: User,
@@ -74,7 +72,6 @@ impl<'a> ConnectionSecret<'a> {
         Ok(Self { store, cluster, there, is_inherited })
     }
 
-    /// The Secret as it was read, if it exists.
     pub fn secret(&self) -> Option<&Secret> {
         self.there.as_ref().ok()?.as_ref()
     }
@@ -139,7 +136,6 @@ pub async fn forget_user(store: &SecretStore<'_>, cluster: &Effective) -> Result
     store.write_exactly(&name, data, &USER, Some(&there)).await.map(drop)
 }
 
-/// The user in a Secret, if name and password are there.
 pub fn user(secret: &Secret) -> Option<User> {
     let [name, password] = USER.map(|key| text(secret, key).filter(|text| !text.is_empty()));
     Some(User::new(name?, password?))

@@ -28,23 +28,12 @@ pub enum Answer {
     /// Connecting has failed, or the member did not answer in time.
     Unreachable(etcd::Error),
     /// There is a connection, but the call has failed or the operator lacks the rights of root.
-    Failed {
-        /// The connection.
-        client: Box<MemberClient>,
-        /// Why there is no status.
-        error: etcd::Error,
-    },
+    Failed { client: Box<MemberClient>, error: etcd::Error },
     /// The member has given its status on this connection.
-    Status {
-        /// The connection.
-        client: Box<MemberClient>,
-        /// The member's status.
-        status: MemberStatus,
-    },
+    Status { client: Box<MemberClient>, status: MemberStatus },
 }
 
 impl Answer {
-    /// The member's status, or why there is none.
     pub fn into_status(self) -> Result<MemberStatus, etcd::Error> {
         match self {
             Self::Unreachable(error) | Self::Failed { error, .. } => Err(error),
@@ -61,7 +50,6 @@ impl Answer {
         }
     }
 
-    /// Keeps the connection, and replaces the result.
     fn with_error(self, error: etcd::Error) -> Self {
         match self {
             Self::Unreachable(_) => Self::Unreachable(error),
@@ -77,7 +65,6 @@ impl Answer {
 pub struct EtcdConnections {
     /// The members' URLs for clients.
     pub reach: UrlScheme,
-    /// The operator's certificate, and the CAs that it trusts.
     pub tls: Option<Tls>,
     /// The operator's user. A certificate may name it instead.
     pub user: Option<User>,
@@ -86,12 +73,10 @@ pub struct EtcdConnections {
 }
 
 impl EtcdConnections {
-    /// Connects to no member yet.
     pub fn new(reach: UrlScheme, tls: Option<Tls>, user: Option<User>) -> Self {
         Self { reach, tls, user, sessions: Arc::default() }
     }
 
-    /// The same certificate and user for other members.
     #[must_use]
     pub fn for_other_members(&self) -> Self {
         Self::new(self.reach.clone(), self.tls.clone(), self.user.clone())
@@ -176,7 +161,7 @@ impl EtcdConnections {
 
     /// Uses the connection of an earlier login. If that no longer works, closes it and returns `None`.
     async fn ask_again(&self, address: &str, limit: Duration) -> Option<Answer> {
-        let client = Box::new(self.session(address)?.client);
+        let client = Box::new(self.sessions().get(address)?.client.clone());
         let status = timeout(limit, client.status()).await.ok().and_then(Result::ok);
         if let Some(status) = status
             && is_root(&client).await
@@ -213,10 +198,6 @@ impl EtcdConnections {
         };
         // Without a quorum no voter accepts a login.
         timeout(limits.change, by_any).await.ok().flatten().ok_or(refused)
-    }
-
-    fn session(&self, address: &str) -> Option<EtcdLogin> {
-        self.sessions().get(address).cloned()
     }
 
     fn sessions(&self) -> std::sync::MutexGuard<'_, HashMap<String, EtcdLogin>> {

@@ -17,7 +17,6 @@ use crate::certificates::x509::chain::{self, ParsedCertificate};
 /// A reconcile waits this long where a network policy drops the connection.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// `None` if no TLS server answers in time.
 pub async fn served_certificate(address: SocketAddr) -> Option<ParsedCertificate> {
     let recorder = Arc::new(CertificateRecorder::default());
     let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))

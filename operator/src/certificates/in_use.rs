@@ -20,15 +20,10 @@ pub enum Renewed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a finding of its own")]
 pub struct OutdatedMember {
-    /// Name of the pod.
     pub name: String,
-    /// UID of the pod.
     pub uid: String,
-    /// The Secret with the renewed certificate.
     pub secret: String,
-    /// Which of its certificates that is.
     pub renewed: Renewed,
-    /// When the member's certificate expires, if that is known.
     pub until: Option<Timestamp>,
     /// Whether new connections already fail.
     pub has_expired: bool,
@@ -47,7 +42,6 @@ pub struct CertificatesInUse {
     pub problem: Option<CertificateProblem>,
     /// Members use a certificate that will expire before the one in the Secret.
     pub notice: Option<String>,
-    /// UIDs of the pods to recreate.
     pub outdated_pods: Vec<String>,
 }
 
@@ -86,12 +80,10 @@ fn message(first: &OutdatedMember, outdated: &[OutdatedMember]) -> String {
     let names = names.into_iter().collect::<Vec<_>>().join(", ");
     let secret = &first.secret;
     let cause = match first.renewed {
-        Renewed::Ca => format!(
-            "a CA in Secret {secret} was renewed after the creation of {names}, and etcd reads CAs only when it starts"
-        ),
+        Renewed::Ca => format!("a CA in Secret {secret} was renewed after the creation of {names}"),
         Renewed::Leaf => format!(
-            "the renewed certificate in Secret {secret} has not reached {names}; check that the Secret is not \
-             immutable and still has the same keys"
+            "the renewed certificate in Secret {secret} has not reached {names} (is the Secret immutable, or has \
+             it other keys?)"
         ),
     };
     let expiry = first.until.map_or_else(
@@ -108,10 +100,9 @@ fn message(first: &OutdatedMember, outdated: &[OutdatedMember]) -> String {
         );
     }
     let remedy = if first.has_expired {
-        "If all members have volumes, delete these pods all at once. Otherwise see docs/runbook.md"
+        "follow docs/rare.md#members-use-an-expired-certificate"
     } else {
-        "The operator recreates these pods one at a time, as long as the cluster is not paused, all members are \
-         healthy and no upgrade has failed"
+        "the operator recreates these pods one at a time while the cluster is healthy"
     };
-    format!("{cause}. The previous certificate {expiry}. {remedy}")
+    format!("the certificate in use {expiry}, because {cause}: {remedy}")
 }

@@ -21,10 +21,9 @@ use crate::certificates::secrets::{
     CURRENT, GATEWAY, PairKeys, SecretContent, SecretStore, TRUSTED, pair, text,
 };
 use crate::certificates::served::OrderedCertificate;
-use crate::certificates::x509::CertifiedKey;
 use crate::certificates::x509::ca::{CaOptions, CertificateAuthority, TrustedBy};
-use crate::certificates::x509::chain;
 use crate::certificates::x509::leaf::{CertificateRequest, Purpose};
+use crate::certificates::x509::{CertifiedKey, chain};
 use crate::certificates::{authorities, x509};
 use crate::error::Error;
 use crate::k8s::is_refused;
@@ -34,24 +33,17 @@ use crate::spec::{Effective, certificate_names};
 /// etcd takes the common name of a client's certificate for its user.
 const ROOT: &str = "root";
 
-/// How long new certificates are valid.
 #[derive(Clone, Copy, Debug)]
 pub struct Validity {
     /// Certificates of members and clients.
     pub leaf: SignedDuration,
-    /// CAs.
     pub ca: SignedDuration,
 }
 
-/// Issues the certificates of one cluster.
 pub struct CertificateIssuer<'a> {
-    /// The cluster's Secrets.
     pub store: SecretStore<'a>,
-    /// The cluster.
     pub cluster: &'a Effective,
-    /// The cluster domain.
     pub domain: &'a str,
-    /// How long new certificates are valid.
     pub validity: Validity,
     /// The annotation [`TRUSTS`](api::names::annotations::TRUSTS) of each member's pod.
     pub trusts: &'a [String],
@@ -59,15 +51,12 @@ pub struct CertificateIssuer<'a> {
     pub has_members: bool,
 }
 
-/// The certificates of one cluster.
 pub struct IssuedCertificates {
-    /// For the pods.
     pub tls: TlsSettings,
     /// The operator's own.
     pub own: SecretContent,
     /// Those of clients, if they could be written.
     pub clients: Option<Secret>,
-    /// A sentence for the user.
     pub notice: Option<String>,
     /// Successors that have to sign now, and that some members do not trust yet.
     pub next_cas: Vec<String>,
@@ -113,7 +102,6 @@ impl CertificateIssuer<'_> {
         is_valid(objects::peer_tls(name)).await && is_valid(objects::server_tls(name)).await
     }
 
-    /// Issues certificates that are missing or due.
     pub async fn ensure(&self, now: Timestamp) -> Result<IssuedCertificates, Error> {
         // Both, before one fails: a missing CA does not keep the other from renewing certificates.
         let (peers, clients) = (self.for_peers(now).await, self.for_clients(now).await);
@@ -146,9 +134,8 @@ impl CertificateIssuer<'_> {
         let lacks_it = |pod: &String| !pod.is_empty() && pod.split(',').all(|one| one != signer);
         self.trusts.iter().any(lacks_it).then(|| {
             format!(
-                "members started with another CA than the one in Secret {secret}, and etcd reads CAs only when it \
-                 starts: restore the previous Secret. If it is lost and all members have volumes, delete their pods \
-                 all at once"
+                "members started with another CA than the one in Secret {secret}: restore the previous Secret, or \
+                 see docs/tls.md#your-own-certificates if it is lost"
             )
         })
     }
@@ -239,8 +226,8 @@ fn expired(ca: &CertificateAuthority, secret: &str, now: Timestamp) -> Option<St
     let until = chain::validity(&ca.current.certificate)?.until;
     (until < now).then(|| {
         format!(
-            "the CA in Secret {secret} expired on {}, before all members trusted its successor. If all members have \
-             volumes, delete their pods all at once. Otherwise see docs/runbook.md",
+            "the CA in Secret {secret} expired on {}, before all members trusted its successor: see \
+             docs/rare.md#members-use-an-expired-certificate",
             until.strftime("%Y-%m-%d at %H:%M UTC")
         )
     })

@@ -38,38 +38,27 @@ use crate::spec::{Effective, source};
 
 /// What the operator's flags say of certificates.
 pub struct CertificateSettings {
-    /// The cluster domain, such as `cluster.local`.
     pub domain: String,
-    /// How long new certificates are valid.
     pub validity: Validity,
 }
 
-/// What the Secrets of a cluster hold.
 #[derive(Default)]
 pub struct LoadedSecrets {
-    /// For the pods.
     pub tls: TlsSettings,
-    /// The operator's certificate.
     pub own: Option<SecretContent>,
-    /// The operator's user in etcd.
     pub user: Option<User>,
-    /// Changes with that user or its password.
     pub user_fingerprint: Option<String>,
     /// etcd's users while the operator manages its authentication.
     pub users: Option<EtcdUsers>,
     /// The certificates that clients need, under their keys. `None` if they are not known now.
     pub for_clients: Option<Data>,
-    /// What is wrong.
     pub problems: Vec<CertificateProblem>,
-    /// A sentence for the user.
     pub notice: Option<String>,
     /// UIDs of the pods that do not trust a generated CA which has to sign now.
     pub distrusting_pods: Vec<String>,
-    /// Members that have not loaded a renewed CA of the user.
     pub outdated: Vec<OutdatedMember>,
     /// What the members should serve.
     pub ordered: Vec<OrderedCertificate>,
-    /// The user's server certificate, as etcd's JSON API uses it.
     pub gateway: Option<Gateway>,
     /// Whether some members are still plain, so that nothing may depend on the certificates.
     pub is_starting: bool,
@@ -100,24 +89,17 @@ impl LoadedSecrets {
     }
 }
 
-/// Reads the Secrets of one cluster.
 pub struct SecretLoader<'a> {
-    /// The Kubernetes API.
     pub client: &'a Client,
-    /// Pods and `PersistentVolumeClaim`s.
     pub caches: &'a Caches,
-    /// The operator's flags.
     pub settings: &'a CertificateSettings,
-    /// The cluster.
     pub cluster: &'a Cluster,
     /// The same, validated. It is paused if nothing may be written.
     pub validated: &'a Effective,
-    /// The time.
     pub now: Timestamp,
 }
 
 impl SecretLoader<'_> {
-    /// Reads all Secrets that the spec needs.
     pub async fn load(&self) -> Result<LoadedSecrets, Error> {
         let store = SecretStore::new(self.client, self.validated);
         let tls = self.cluster.tls();
@@ -187,7 +169,8 @@ impl SecretLoader<'_> {
             let users = root.clone().zip(clients);
             loaded.users = users.map(|(root, clients)| EtcdUsers { root, clients });
         }
-        let is_published = loaded.problems.iter().all(|problem| problem.condition != DEGRADED);
+        let is_published =
+            loaded.problems.iter().all(|problem| problem.reason.row().condition != DEGRADED);
         if let Some(event) = renewal.filter(|_| is_published) {
             // Not with the status: the rest of the reconcile may fail, and the Secret no longer shows the renewal.
             let recorder = EventRecorder::new(self.client, "etcd-operator");

@@ -11,7 +11,7 @@ use planner::names::UrlScheme;
 
 use crate::certificates::secrets::SecretContent;
 use crate::certificates::x509::chain;
-use crate::k8s::containers::{ETCD_CONTAINER, container, has_restarted, never_ran};
+use crate::k8s::containers::{ETCD_CONTAINER, app_container, has_restarted, never_ran};
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
 use crate::spec::Effective;
@@ -20,16 +20,11 @@ use crate::spec::tls::CertificateRole;
 /// How far a node's clock may be behind that of a CA.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(30);
 
-/// A running member.
 #[derive(Clone, Debug, Default)]
 pub struct MemberTrust {
-    /// Name of the pod.
     pub name: String,
-    /// UID of the pod.
     pub uid: String,
-    /// The pod's address.
     pub ip: Option<IpAddr>,
-    /// When the pod was created.
     pub created: Option<Timestamp>,
     /// When etcd last started. `None` between two starts.
     pub started: Option<Timestamp>,
@@ -54,7 +49,6 @@ pub enum LoadedCa {
     Current,
 }
 
-/// The running members of a cluster.
 pub fn started(caches: &Caches, cluster: &Effective, domain: &str) -> Vec<MemberTrust> {
     let pods = caches.pods.of_cluster(&cluster.name);
     let runs = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && !never_ran(pod);
@@ -86,7 +80,7 @@ pub(super) fn read(pod: &Pod, cluster: &Effective, domain: &str) -> Option<Membe
 }
 
 fn etcd_start(pod: &Pod) -> Option<Timestamp> {
-    let etcd = container(pod.status.as_ref()?.container_statuses.as_ref(), ETCD_CONTAINER)?;
+    let etcd = app_container(pod, ETCD_CONTAINER)?;
     Some(etcd.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0)
 }
 

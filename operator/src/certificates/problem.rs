@@ -1,15 +1,10 @@
 //! A problem with certificates or credentials, for a condition.
 
-use api::names::condition::{self, reason};
+use api::names::reason::Reason;
 
-/// What is wrong, and what the user has to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateProblem {
-    /// Type of the condition.
-    pub condition: &'static str,
-    /// Reason of the condition.
-    pub reason: &'static str,
-    /// One sentence.
+    pub reason: Reason,
     pub message: String,
     /// A member that starts now would fail, or the other members would refuse it.
     pub concerns_members: bool,
@@ -18,27 +13,26 @@ pub struct CertificateProblem {
 impl CertificateProblem {
     /// A Secret or a key of it is missing.
     pub fn missing(message: String) -> Self {
-        Self::new(condition::TLS_READY, reason::CERTIFICATE_MISSING, message)
+        Self::new(Reason::CertificateMissing, message)
     }
 
-    /// A certificate cannot be used.
     pub fn unusable(message: String) -> Self {
-        Self::new(condition::TLS_READY, reason::CERTIFICATE_UNUSABLE, message)
+        Self::new(Reason::CertificateUnusable, message)
     }
 
     /// `spec.auth.rootSecret` cannot be used.
     pub fn user(message: String) -> Self {
-        Self::new(condition::AUTH_READY, reason::SECRET_UNUSABLE, message).of_operator()
+        Self::new(Reason::SecretUnusable, message).of_operator()
     }
 
     /// `spec.etcd.jwt.keySecret` cannot be used.
     pub fn token_key(message: String) -> Self {
-        Self::new(condition::AUTH_READY, reason::TOKEN_KEY_UNUSABLE, message).of_operator()
+        Self::new(Reason::TokenKeyUnusable, message).of_operator()
     }
 
     /// The Secret for applications cannot be written.
     pub fn connection(message: String) -> Self {
-        Self::new(condition::DEGRADED, reason::SECRET_UNUSABLE, message).of_operator()
+        Self::new(Reason::ConnectionUnwritten, message).of_operator()
     }
 
     /// Both problems in one sentence, so that the user can correct them together.
@@ -58,7 +52,7 @@ impl CertificateProblem {
         Self { concerns_members: false, ..self }
     }
 
-    fn new(condition: &'static str, reason: &'static str, message: String) -> Self {
-        Self { condition, reason, message, concerns_members: true }
+    fn new(reason: Reason, message: String) -> Self {
+        Self { reason, message, concerns_members: true }
     }
 }

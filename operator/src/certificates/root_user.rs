@@ -12,11 +12,8 @@ use crate::k8s::is_refused;
 use crate::spec::Effective;
 use crate::spec::pod_template::hash;
 
-/// Where root's password is.
 pub struct RootSecret<'a> {
-    /// Name of the Secret.
     pub name: &'a str,
-    /// Whether `spec.auth.rootSecret` has this name.
     pub is_named: bool,
     /// Whether the operator switches authentication on.
     pub is_needed: bool,
@@ -25,7 +22,6 @@ pub struct RootSecret<'a> {
 }
 
 impl RootSecret<'_> {
-    /// Reads the user, and its fingerprint.
     pub async fn read(
         &self,
         store: &SecretStore<'_>,

@@ -31,22 +31,16 @@ pub const CURRENT: PairKeys = ("tls.crt", "tls.key");
 pub const GATEWAY: PairKeys = ("gateway.crt", "gateway.key");
 /// Keys of a CA's successor.
 pub const NEXT: PairKeys = ("next.crt", "next.key");
-/// The type that Kubernetes gives to a Secret with a certificate.
 pub const TLS: &str = "kubernetes.io/tls";
-/// The type that Kubernetes gives to a Secret with a name and a password.
 pub const BASIC_AUTH: &str = "kubernetes.io/basic-auth";
 /// The type of all other Secrets.
 pub const OPAQUE: &str = "Opaque";
 
-/// Names of the keys of a certificate and its private key.
 pub type PairKeys = (&'static str, &'static str);
 
-/// A certificate with its private key, and the CAs that its holder trusts.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretContent {
-    /// Name of the Secret.
     pub secret: String,
-    /// Names of its keys.
     pub keys: SecretKeys,
     /// Certificates of the trusted CAs, as PEM.
     pub ca_bundle: String,
@@ -93,7 +87,6 @@ impl SecretContent {
     }
 }
 
-/// The Secrets in the namespace of one cluster.
 #[derive(Clone, Copy)]
 pub struct SecretStore<'a> {
     client: &'a Client,
@@ -101,7 +94,6 @@ pub struct SecretStore<'a> {
 }
 
 impl<'a> SecretStore<'a> {
-    /// Reads nothing yet.
     pub fn new(client: &'a Client, cluster: &'a Spec) -> Self {
         Self { client, cluster }
     }
@@ -189,7 +181,6 @@ impl<'a> SecretStore<'a> {
         self.objects().patch_unchanged(there, json!({"data": change}), "changing a Secret").await
     }
 
-    /// Creates a Secret that stays when the cluster is deleted.
     pub async fn create_for_good(
         &self,
         name: &str,
@@ -212,7 +203,6 @@ impl<'a> SecretStore<'a> {
     }
 }
 
-/// A Secret that the cluster owns.
 pub fn secret(cluster: &Spec, name: &str, type_: &str, data: Data) -> Secret {
     Secret {
         metadata: resources::metadata(cluster, name.to_owned()),
@@ -266,13 +256,11 @@ pub fn new_password() -> Result<String, Error> {
     Ok(format!("{:032x}", u128::from_ne_bytes(bytes)))
 }
 
-/// One value of a Secret, if it is text.
 pub fn text(secret: &Secret, key: &str) -> Option<String> {
     let bytes = secret.data.as_ref()?.get(key)?;
     String::from_utf8(bytes.0.clone()).ok()
 }
 
-/// A certificate with its private key.
 pub fn pair(secret: &Secret, (certificate, key): PairKeys) -> Option<CertifiedKey> {
     Some(CertifiedKey {
         certificate: text(secret, certificate)?,
@@ -280,7 +268,6 @@ pub fn pair(secret: &Secret, (certificate, key): PairKeys) -> Option<CertifiedKe
     })
 }
 
-/// The data of a Secret with these certificates.
 pub fn data<'a>(
     trusted: &str,
     pairs: impl IntoIterator<Item = (PairKeys, &'a CertifiedKey)>,

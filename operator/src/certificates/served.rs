@@ -56,7 +56,6 @@ struct Port {
 #[derive(Clone, Copy)]
 struct Handshake {
     tried: Timestamp,
-    /// The last answer, and its time.
     answer: Option<(ParsedCertificate, Timestamp)>,
 }
 
@@ -122,7 +121,6 @@ impl ServedCertificates {
 }
 
 impl Port {
-    /// The member's address, if it has to be asked now.
     fn due_address(&self, member: &MemberTrust, now: Timestamp) -> Option<SocketAddr> {
         let is_plain = self.ordered.port == ports::PEER && member.has_plain_url;
         let ip = member.ip.filter(|_| member.started.is_some() && !is_plain)?;

@@ -11,7 +11,7 @@ use encryption::Keys;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use kube::{Api, Client, ResourceExt};
+use kube::{Client, ResourceExt};
 
 use crate::certificates::authorities;
 use crate::certificates::secrets::{self, CURRENT, OPAQUE, SecretStore, TRUSTED, pair, text};
@@ -19,8 +19,8 @@ use crate::certificates::x509::CertifiedKey;
 use crate::certificates::x509::ca::CertificateAuthority;
 use crate::certificates::x509::leaf::{CertificateRequest, LIFE, Purpose};
 use crate::error::Error;
+use crate::k8s::objects::Objects;
 use crate::k8s::owner::is_owned;
-use crate::k8s::with_timeout;
 use crate::resources::sidecar::proxy::{URL_KEY, uses_bucket};
 use crate::spec::backup::{Credentials, KeySecret, ValidatedBackup};
 use crate::spec::backup_defaults::DefaultBucket;
@@ -34,11 +34,9 @@ use crate::spec::{Effective, store_access};
 pub struct ClientCertificate {
     /// Certificates of the CAs that may sign the sidecar's certificate.
     pub trusted: String,
-    /// The operator's certificate with its key.
     pub own: CertifiedKey,
 }
 
-/// The Secrets, once they are written.
 pub struct ReadySecrets {
     /// For calls to the sidecar.
     pub identity: ClientCertificate,
@@ -46,7 +44,6 @@ pub struct ReadySecrets {
     pub access: StoreAccess,
 }
 
-/// The Secrets of one cluster's sidecar and restore server.
 pub struct SidecarSecrets<'a> {
     client: &'a Client,
     store: SecretStore<'a>,
@@ -54,12 +51,10 @@ pub struct SidecarSecrets<'a> {
 }
 
 impl<'a> SidecarSecrets<'a> {
-    /// Reads nothing yet.
     pub fn new(client: &'a Client, cluster: &'a Effective) -> Self {
         Self { client, store: SecretStore::new(client, cluster), cluster }
     }
 
-    /// Writes the Secrets that are missing, due or out of date.
     pub async fn ensure(
         &self,
         backup: &ValidatedBackup,
@@ -107,7 +102,6 @@ impl<'a> SidecarSecrets<'a> {
         Ok(ReadySecrets { identity, access })
     }
 
-    /// Writes the certificate of the restore server if it is missing or due.
     pub async fn ensure_reader(&self, operators: &str, now: Timestamp) -> Result<(), Error> {
         let operator_ca = authorities::of_sidecars(self.client, operators, now).await?;
         let name = &self.cluster.name;
@@ -119,7 +113,6 @@ impl<'a> SidecarSecrets<'a> {
         self.certificate(&operator_ca, &secret, request, now).await.map(drop)
     }
 
-    /// Deletes the certificate of the restore server.
     pub async fn remove_reader(&self) -> Result<(), Error> {
         self.store.delete(&objects::restore_reader_tls(&self.cluster.name.name)).await
     }
@@ -196,9 +189,8 @@ impl<'a> SidecarSecrets<'a> {
                 ("Secret", name, self.named(name, FOR).await?.data.unwrap_or_default())
             }
             CaSource::ConfigMap(name) => {
-                let maps: Api<ConfigMap> =
-                    Api::namespaced(self.client.clone(), &self.cluster.name.namespace);
-                let map = with_timeout("reading the store's CA", maps.get_opt(name)).await?;
+                let maps = Objects::<ConfigMap>::new(self.client, &self.cluster.name.namespace);
+                let map = maps.get(name, "reading the store's CA").await?;
                 let map = map.ok_or_else(|| self.missing("ConfigMap", name, FOR))?;
                 let texts = map.data.unwrap_or_default().into_iter();
                 let data = texts.map(|(key, text)| (key, ByteString(text.into_bytes())));
@@ -278,24 +270,15 @@ impl<'a> SidecarSecrets<'a> {
             ),
         };
         let secret = secrets::read(self.client, operators, &bucket.secret).await?;
-        let maps: Api<ConfigMap> = Api::namespaced(self.client.clone(), operators);
-        let map =
-            with_timeout("reading the store's configuration", maps.get_opt(&bucket.config)).await?;
+        let maps = Objects::<ConfigMap>::new(self.client, operators);
+        let map = maps.get(&bucket.config, "reading the store's configuration").await?;
         let credentials = secret.and_then(|secret| secret.data?.remove("credentials"));
         let config = map.and_then(|map| map.data?.remove("config"));
-        Ok([
-            (
-                "credentials".to_owned(),
-                credentials.ok_or_else(|| missing("Secret", &bucket.secret, "credentials"))?,
-            ),
-            (
-                "config".to_owned(),
-                config
-                    .map(|config| ByteString(config.into_bytes()))
-                    .ok_or_else(|| missing("ConfigMap", &bucket.config, "config"))?,
-            ),
-        ]
-        .into())
+        let credentials =
+            credentials.ok_or_else(|| missing("Secret", &bucket.secret, "credentials"))?;
+        let config = config.ok_or_else(|| missing("ConfigMap", &bucket.config, "config"))?;
+        let config = ByteString(config.into_bytes());
+        Ok([("credentials".to_owned(), credentials), ("config".to_owned(), config)].into())
     }
 }
 

@@ -17,9 +17,7 @@ use crate::error::Error;
 
 /// What is needed to recognize the tokens that the key has signed.
 pub enum TokenKey {
-    /// The public half of a key pair.
     Public(UnparsedPublicKey<Vec<u8>>),
-    /// A shared secret.
     Shared(Box<hmac::Key>),
 }
 
@@ -70,7 +68,6 @@ impl TokenKey {
         }
     }
 
-    /// Whether this token was signed with this key and method.
     pub fn has_signed(&self, token: &str) -> bool {
         let Some((text, signed)) = token.rsplit_once('.') else { return false };
         let Ok(signed) = URL_SAFE_NO_PAD.decode(signed) else { return false };

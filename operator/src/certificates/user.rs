@@ -11,7 +11,6 @@ use crate::error::Error;
 use crate::k8s::is_refused;
 use crate::spec::tls::CertificateRole;
 
-/// Reads and checks the Secrets that the spec names.
 pub async fn read(
     wanted: &StaticTls,
     store: &SecretStore<'_>,
@@ -40,7 +39,6 @@ pub async fn read(
     Ok(check.run(UserSecrets { peer, server, own, missing, without_own, serves_tls }))
 }
 
-/// The certificate in a Secret, or a sentence that says why there is none.
 async fn find(
     name: &str,
     role: CertificateRole,

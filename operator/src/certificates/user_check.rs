@@ -18,11 +18,8 @@ use crate::spec::{Effective, certificate_names};
 
 /// The Secrets that `spec.TLS.static` names.
 pub struct UserSecrets {
-    /// `peerSecret`.
     pub peer: Option<SecretContent>,
-    /// `clientSecret` or `serverSecret`.
     pub server: Option<SecretContent>,
-    /// `operatorSecret`.
     pub own: Option<SecretContent>,
     /// Why one of the members' Secrets could not be read.
     pub missing: Option<CertificateProblem>,
@@ -32,15 +29,10 @@ pub struct UserSecrets {
     pub serves_tls: bool,
 }
 
-/// What certificates are checked against.
 pub struct CertificateCheck<'a> {
-    /// The cluster.
     pub cluster: &'a Effective,
-    /// The cluster domain.
     pub domain: &'a str,
-    /// The members that run.
     pub started: &'a [MemberTrust],
-    /// The time.
     pub now: Timestamp,
 }
 
@@ -167,10 +159,8 @@ impl CertificateCheck<'_> {
             return Ok(());
         }
         let message = format!(
-            "{} refuse the certificate {} in Secret {}: they started before {} of Secret {} contained its CA, and \
-             etcd reads CAs only when it starts. Put the previous certificate back, delete these pods one at a time \
-             (wait for each to be replaced), and then renew the certificate. If the previous certificate is lost and \
-             all members have volumes, delete these pods all at once",
+            "{} refuse the certificate {} in Secret {}, because they started before {} of Secret {} contained its CA: \
+             put the previous certificate back, and rotate the CA as in docs/tls.md#your-own-certificates",
             all.join(", "),
             shown.keys.certificate,
             shown.secret,
@@ -286,12 +276,9 @@ fn lacks_old_names(
     RefusedCertificate { message, is_name: true }
 }
 
-/// The user's certificates, once they are checked.
 #[derive(Default)]
 pub struct UserCertificates {
-    /// For the pods.
     pub tls: TlsSettings,
-    /// The operator's certificate.
     pub own: Option<SecretContent>,
     /// How etcd would forward plain JSON requests with the server certificate.
     pub gateway: Option<Gateway>,

@@ -53,7 +53,6 @@ impl Backoff {
     }
 }
 
-/// The time until a failed reconcile is tried again.
 pub fn after_error(error: &Error, cluster: Option<&Cluster>) -> Duration {
     let usual = error.retry_after();
     let is_urgent = cluster.is_some_and(locks_clients_out);

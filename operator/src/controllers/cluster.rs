@@ -24,7 +24,7 @@ use crate::controllers::cluster::postponed::PostponedError;
 use crate::controllers::context::Context;
 use crate::controllers::decision::decide;
 use crate::controllers::memory::ClusterMemory;
-use crate::controllers::report::{report, report_undecided};
+use crate::controllers::report::{Done, report, report_undecided};
 use crate::controllers::{
     backoff, deletion, earlier_data, evidence, freeze, pod_shutdown, staggered_start,
 };
@@ -34,6 +34,7 @@ use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::k8s::{finalizer, is_namespace_ending};
 use crate::observe::history::History;
 use crate::observe::state::ClusterState;
+use crate::spec::in_place;
 use crate::status::outcome::StepOutcome;
 
 /// After this time the caches contain what was just written.
@@ -91,6 +92,17 @@ async fn managed(
     }
 }
 
+/// Ends a reconcile that has no decision to report. Without its failure, the status would stay as it was.
+async fn fail(
+    key: &ObjectRef<GuardedCluster>,
+    error: Error,
+    ctx: &Context,
+    history: &mut History,
+) -> Result<Action, Error> {
+    Box::pin(report_undecided(key, &error, ctx, history)).await?;
+    Err(error)
+}
+
 /// Whether another operator manages the clusters of this namespace. An Event says so once.
 async fn is_left_to_another(cluster: &GuardedCluster, ctx: &Context) -> Result<bool, Error> {
     let namespace = cluster.namespace().unwrap_or_default();
@@ -121,10 +133,7 @@ async fn one_step(
     let decided = match Box::pin(decide(key, ctx, ReadFrom::Cached, history)).await {
         Ok(Some(decided)) => decided,
         Ok(None) => return Ok(Action::await_change()),
-        Err(error) => {
-            Box::pin(report_undecided(key, &error, ctx, history)).await?;
-            return Err(error);
-        }
+        Err(error) => return fail(key, error, ctx, history).await,
     };
     if postponed.keep(Box::pin(look_after_volumes(&decided.current, ctx)).await) == Some(true) {
         return Ok(Action::requeue(CAUGHT_UP));
@@ -144,7 +153,9 @@ async fn one_step(
             Ok(true) => return Ok(Action::requeue(CAUGHT_UP)),
             Err(conflict @ Error::Conflict { .. }) => return Err(conflict),
             // After a lost status, only the record keeps `Allow` from opening secure members.
-            Err(error) if modes::would_open_unrecorded(&decided) => return Err(error),
+            Err(error) if modes::would_open_unrecorded(&decided) => {
+                return fail(key, error, ctx, history).await;
+            }
             unchanged => drop(postponed.keep(unchanged)),
         }
     }
@@ -158,7 +169,10 @@ async fn one_step(
     // A cluster that may hold data is repaired, whatever is wrong with the objects around it.
     if is_surrounded || is_prepared && decided.current.observed.has_served() {
         let attempt;
-        (decided, attempt) = Box::pin(step::take(decided, key, ctx, history)).await?;
+        (decided, attempt) = match Box::pin(step::take(decided, key, ctx, history)).await {
+            Ok(taken) => taken,
+            Err(error) => return fail(key, error, ctx, history).await,
+        };
         outcome = postponed.keep(attempt).flatten();
         // `take` has read the pods of missed members by name.
         Box::pin(evidence::probe_nodes(&decided.cluster, ctx, history)).await;
@@ -168,14 +182,23 @@ async fn one_step(
     }
     let attempt = postponed.or(outcome);
 
-    let decided = Box::pin(authentication::apply(decided, ctx, history)).await;
+    let of_users = Box::pin(authentication::apply(&decided, ctx, history)).await;
     // While there is a backup policy, the condition `BackupHealthy` has the errors of its objects.
     let of_backups =
         backups.error.as_ref().filter(|_| decided.current.cluster.spec.backup.is_none());
-    let refused = history.refused_writes.note(attempt.as_ref().err().or(of_backups), now());
-    let decided = decided.with_problem(refused);
+    let is_in_place = in_place::running(&decided.current.cluster).is_some();
+    let refused =
+        history.refused_writes.note(attempt.as_ref().err().or(of_backups), is_in_place, now());
     let later = Box::pin(earlier_data::follow(&decided, &backups, ctx, history)).await;
-    Box::pin(report(&decided, &attempt, &backups, &drills, &later, ctx, history)).await?;
+    let problems: Vec<_> = of_users.into_iter().chain(refused).collect();
+    let done = Done {
+        attempt: &attempt,
+        problems: &problems,
+        backups: &backups,
+        drills: &drills,
+        later: &later,
+    };
+    Box::pin(report(&decided, done, ctx, history)).await?;
     let has_changed = attempt? == Some(StepOutcome::Done);
     match backups.error {
         Some(error) if !has_changed => return Err(error),
@@ -217,20 +240,11 @@ async fn look_after_volumes(current: &ClusterState, ctx: &Context) -> Result<boo
 pub fn on_error(cluster: Arc<GuardedCluster>, error: &Error, ctx: Arc<Context>) -> Action {
     ctx.metrics.failed(error.reason());
     let key = ObjectRef::from_obj(cluster.as_ref());
+    let (namespace, name, message) = (key.namespace, key.name, error.message());
     if matches!(error, Error::Conflict { .. }) || is_namespace_ending(error) {
-        tracing::debug!(
-            namespace = key.namespace,
-            name = key.name,
-            error = error.message(),
-            "reconciling again"
-        );
+        tracing::debug!(namespace, name, error = message, "reconciling again");
     } else {
-        tracing::warn!(
-            namespace = key.namespace,
-            name = key.name,
-            error = error.message(),
-            "reconcile failed"
-        );
+        tracing::warn!(namespace, name, error = message, "reconcile failed");
     }
     Action::requeue(backoff::after_error(error, cluster.0.as_ref().ok()))
 }

@@ -1,6 +1,6 @@
 //! What all reconciles share, and the regular pass over all clusters.
 
-use std::collections::HashSet;
+use std::{collections::HashSet, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp};
 use kube::runtime::reflector::ObjectRef;
@@ -23,20 +23,14 @@ use crate::observe::placement::move_turns::MoveTurns;
 use crate::pace::{self, Pace};
 use crate::sidecar::watch::SidecarWatches;
 
-/// What all reconciles share.
 pub struct Context {
-    /// The client for the Kubernetes API.
     pub client: Client,
-    /// The caches of the watches.
     pub caches: Caches,
     /// Cancelled once the caches hold the objects that existed at the start. [`Caches::ready`]
     /// cannot replace this, since it wakes only one of several waiting reconciles.
     pub filled: CancellationToken,
-    /// The image of the guard.
     pub init_image: String,
-    /// Whether etcdutl writes restored data directories.
     pub restores_with_etcdutl: bool,
-    /// The certificates of all clusters, as far as they are cached.
     pub certificates: cache::CertificateCache,
     /// What the backups of all clusters share.
     pub backup: memory::BackupMemory,
@@ -46,19 +40,17 @@ pub struct Context {
     pub moves: MoveTurns,
     /// When this replica started to reconcile.
     pub started: Timestamp,
-    /// Writes Events.
     pub event_recorder: EventRecorder,
-    /// The metrics of this process.
     pub metrics: Metrics,
-    /// What is remembered of each cluster between reconciles.
     pub memories: Memories,
     /// Whether each of the pods that wait for their end may end.
     pub waiting: waiting_pods::WaitingPods,
     /// When a reconcile last ended.
-    pub progress: Progress,
+    pub progress: Arc<Progress>,
+    /// The Lease of this operator, as `NAMESPACE/NAME`.
+    pub lease: String,
     /// Limits the reconciles of Clusters that work at a time.
     pub slots: Slots,
-    /// The namespaces that are left to another operator.
     pub other_operators: OtherOperators,
 }
 
@@ -86,7 +78,6 @@ fn wake_for_drills(turns: &Turns, caches: &Caches, watches: &SidecarWatches) {
     }
 }
 
-/// Forgets the clusters that are gone, and counts the others.
 fn forget_deleted(ctx: &Context) {
     let clusters = ctx.caches.clusters.state();
     pace::count(clusters.len());

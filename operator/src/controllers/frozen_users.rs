@@ -41,7 +41,7 @@ async fn unprotected(
     let note = format!(
         "while etcd {version} is frozen, it does not restrict changes of users and roles to root: {advice}"
     );
-    Some(ClusterEvent { warning: true, reason: "UsersUnprotected", note, pod: None })
+    Some(ClusterEvent::warning("UsersUnprotected", note))
 }
 
 /// The warning if the last backup is taken again because users or roles have changed.
@@ -54,7 +54,7 @@ fn changed(step: &Step, observed: &Observed) -> Option<ClusterEvent> {
     let note = "etcd's users or roles were changed while it was frozen, and the last backup will include that change; \
                 if you did not make it, check them with `etcdctl user list` and `etcdctl role list`"
         .to_owned();
-    Some(ClusterEvent { warning: true, reason: "UsersChanged", note, pod: None })
+    Some(ClusterEvent::warning("UsersChanged", note))
 }
 
 #[cfg(test)]

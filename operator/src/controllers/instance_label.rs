@@ -18,7 +18,6 @@ use serde_json::json;
 use crate::controllers::other_operator::OtherOperators;
 use crate::error::Error;
 use crate::k8s::cache::{Cache, Cached, Head};
-use crate::k8s::is_not_found;
 use crate::k8s::objects::{Namespaced, Objects};
 use crate::k8s::watches::{Caches, GuardedCluster};
 
@@ -43,16 +42,11 @@ struct Unlabelling<'a> {
 
 impl Unlabelling<'_> {
     /// Objects of the kind `K`, which the cache holds as `C`.
-    async fn all<C, K>(&self, cache: &Cache<C>)
-    where
-        C: Cached,
-        K: Namespaced,
-    {
+    async fn all<C: Cached, K: Namespaced>(&self, cache: &Cache<C>) {
         let may_be = |head: &Head| head.has_instance && !head.is_owned;
         for object in cache.anywhere(may_be).into_iter().filter(|it| is_in_danger(it.as_ref())) {
             match self.one::<K>(object.as_ref()).await {
                 Ok(()) | Err(Error::Conflict { .. }) => {}
-                Err(error) if is_not_found(&error) => {}
                 Err(error) => {
                     let (namespace, name) = (object.namespace(), object.name_any());
                     let (kind, error) = (K::kind(&()), error.message());
@@ -62,10 +56,7 @@ impl Unlabelling<'_> {
         }
     }
 
-    async fn one<K>(&self, object: &impl Resource) -> Result<(), Error>
-    where
-        K: Namespaced,
-    {
+    async fn one<K: Namespaced>(&self, object: &impl Resource) -> Result<(), Error> {
         let namespace = object.namespace().unwrap_or_default();
         // The objects of that namespace are another operator's.
         let is_others =
@@ -74,10 +65,8 @@ impl Unlabelling<'_> {
             return Ok(());
         }
         let change = json!({"metadata": {"labels": {INSTANCE: null}}});
-        Objects::<K>::new(self.client, &namespace)
-            .patch(object, change, "removing a label")
-            .await
-            .map(drop)
+        let objects = Objects::<K>::new(self.client, &namespace);
+        objects.patch_if_there(object, change, "removing a label").await
     }
 
     /// Whether the object's cluster is paused, so that nothing may change.

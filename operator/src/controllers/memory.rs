@@ -12,16 +12,13 @@ use tokio::sync::Mutex;
 use crate::controllers::backoff::Backoff;
 use crate::observe::history::History;
 
-/// What is remembered of one cluster.
 #[derive(Default)]
 pub struct ClusterMemory {
-    /// When to reconcile again.
     pub requeue: Backoff,
     /// When the timer of a cluster at rest starts the next reconcile.
     pub routine_at: Option<Instant>,
     /// Whether this replica has looked at the cluster.
     pub is_known: bool,
-    /// What earlier reconciles saw.
     pub history: History,
 }
 

@@ -17,7 +17,6 @@ pub mod observation;
 pub mod other_operator;
 pub mod pod_shutdown;
 pub mod progress;
-pub mod questions;
 pub mod report;
 pub mod slots;
 pub mod staggered_start;

@@ -19,7 +19,6 @@ use crate::spec::Spec;
 
 /// All that can be read without knowing how far the spec is followed.
 pub struct Observation {
-    /// The spec of the Cluster that was read.
     pub spec: Spec,
     /// Its members and backups.
     pub state: ClusterState,
@@ -29,7 +28,6 @@ pub struct Observation {
     pub open_choice: Option<Question>,
 }
 
-/// `None` if the cluster is gone or being deleted.
 pub async fn observe(
     key: &ObjectRef<GuardedCluster>,
     ctx: &Context,
@@ -55,7 +53,7 @@ pub async fn observe(
     databases::add_store(&mut state.observed.space, &report);
     let narrowed = divergence::narrow(state.observed.archive.clone(), &state, &report);
     let open_choice = narrowed.as_ref().err().cloned();
-    state.observed.archive = narrowed.unwrap_or_else(|asked| Archive::Unknown(asked.problem));
+    state.observed.archive = narrowed.unwrap_or(Archive::Diverged);
     let may_run = Box::pin(evidence::collect(&state, &spec, ctx, history)).await?;
     may_run.add_to(&mut state.observed, now());
     Ok(Some(Observation { spec, state, surroundings, open_choice }))

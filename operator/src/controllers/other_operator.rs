@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
-use crate::k8s::with_timeout;
+use crate::k8s::{self, with_timeout};
 
 /// How long the operator relies on a read that found no Lease in a namespace. Before a step the
 /// Lease is read again. A cluster at rest is reconciled four times in this time.
@@ -59,7 +59,6 @@ struct NamespaceOperator {
 }
 
 impl NamespaceOperator {
-    /// The state after the Lease was read, if there is one.
     fn now(lease: Option<&Lease>, before: Option<&Self>) -> Self {
         let at = Instant::now();
         let holds_for = if lease.is_some() { LEASE_FOR } else { NO_LEASE_FOR };
@@ -116,7 +115,7 @@ impl OtherOperators {
         let lease =
             match with_timeout("reading a Lease", api.get_opt(crate::k8s::lease::NAME)).await {
                 // A narrowed role may grant no read of Leases. Then no other operator is known.
-                Err(error) if is_forbidden(&error) => None,
+                Err(error) if k8s::answer(&error).is_some_and(|it| it.code == 403) => None,
                 lease => lease?,
             };
         let mut all = lock(&self.seen);
@@ -155,18 +154,13 @@ impl OtherOperators {
             "another operator ({holder}) manages this namespace, so the cluster-wide operator leaves this cluster to \
              it"
         );
-        let event = ClusterEvent { warning: true, reason: "LeftToAnother", note, pod: None };
+        let event = ClusterEvent::warning("LeftToAnother", note);
         lock(&self.reported).insert(uid.to_owned()).then_some(event)
     }
 }
 
 fn lock<T>(what: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     what.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn is_forbidden(error: &Error) -> bool {
-    let Error::Kubernetes { source, .. } = error else { return false };
-    matches!(source.as_ref(), kube::Error::Api(status) if status.code == 403)
 }
 
 #[cfg(test)]

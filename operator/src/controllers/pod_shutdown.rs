@@ -59,10 +59,8 @@ pub async fn run(ctx: &Context) -> ! {
     }
 }
 
-/// The messages of one round.
 #[derive(Default)]
 struct Messages<'a> {
-    /// The pods that wait, and whether each one is to stay.
     decisions: Vec<(&'a Pod, bool)>,
     /// The UIDs of deleted clusters that still have pods.
     gone: BTreeSet<&'a String>,

@@ -17,7 +17,6 @@ const TICK: Duration = Duration::from_millis(50);
 /// slow, more reconciles would only take more memory.
 const TICKS: u32 = 6;
 
-/// The slots of one controller.
 pub struct Slots(Semaphore);
 
 impl Default for Slots {
@@ -27,7 +26,6 @@ impl Default for Slots {
 }
 
 impl Slots {
-    /// Calls `start` and runs its result, once a slot is free.
     pub async fn run<F: Future>(&self, start: impl FnOnce() -> F) -> F::Output {
         // The semaphore is never closed.
         let (slot, calls) = (self.0.acquire().await.ok(), Calls::default());

@@ -35,7 +35,7 @@ pub fn delay(cluster: &Cluster, ctx: &Context) -> Option<Duration> {
     }
     let (ClusterName { namespace, name }, members) = (&name, status.member_statuses.len());
     ctx.metrics.members(namespace, name, members, members);
-    ctx.metrics.conditions(namespace, name, &status.conditions);
+    ctx.metrics.status(namespace, name, status);
     ctx.metrics.backups(namespace, name, status.backup_service_status.as_ref(), None);
     ctx.metrics.rebuild_expected(namespace, name, rebuild::is_expected(&cluster.spec));
     ctx.metrics.drills.set(namespace, name, &status.drills);

@@ -12,7 +12,6 @@ use crate::observe::members::pod_shutdown::waits;
 use crate::observe::state::ClusterState;
 use crate::resources::pre_stop::has_hook;
 
-/// Whether each pod that waits is to stay, by the pod's UID.
 #[derive(Default)]
 pub struct WaitingPods(Mutex<HashMap<String, bool>>);
 
@@ -41,7 +40,6 @@ impl WaitingPods {
         decided.or_else(|| waits(pod, false, now).then_some(true))
     }
 
-    /// The UIDs of the pods that have a decision.
     pub(crate) fn decided(&self) -> HashSet<String> {
         self.all().keys().cloned().collect()
     }

@@ -1,14 +1,13 @@
 //! Whether the Service for clients may be reachable from outside Kubernetes.
 
-use api::names::condition::{DEGRADED, IGNORED_FIELD, reason};
 use api::names::objects;
+use api::names::reason::Reason;
 use api::resources::Cluster;
 use api::resources::spec::{PlainClients, ServicePolicy, ServiceType};
-use api::resources::status::TlsMode;
+use api::resources::status::{Problem, TlsMode};
 
 use crate::observe::clients::last_authentication::was_on;
 use crate::observe::state::ClusterState;
-use crate::spec::SpecProblem;
 
 /// Removes the type from `wanted` if it would newly expose an etcd that asks for no credentials. A Service that is
 /// exposed stays so, also after a restore of its namespace, because it may have clients. `present` is its type.
@@ -16,7 +15,7 @@ pub fn limit(
     wanted: &mut ServicePolicy,
     present: Option<&str>,
     current: &ClusterState,
-) -> Option<SpecProblem> {
+) -> Option<Problem> {
     let spec = &current.cluster.spec;
     let modes = current.cluster.status.as_ref().and_then(|it| it.records.as_ref()?.modes);
     let (tls, passwords) = (needs_certificates(&current.cluster), spec.enables_auth());
@@ -28,28 +27,20 @@ pub fn limit(
     }
     let name = objects::client_service(&current.name.name);
     let exposing = [ServiceType::NodePort, ServiceType::LoadBalancer];
-    let (condition, reason, problem) = if let Some(type_) =
+    let (reason, problem) = if let Some(type_) =
         exposing.map(ServiceType::as_str).into_iter().find(|it| present == Some(it))
     {
-        (
-            DEGRADED,
-            reason::EXPOSED,
-            format!("Service {name} is a {type_}, and anyone who reaches it can"),
-        )
+        (Reason::Exposed, format!("Service {name} is a {type_}, and anyone who reaches it can"))
     } else {
         let type_ = wanted.type_.take_if(|it| exposing.contains(it))?.as_str();
-        (
-            IGNORED_FIELD,
-            reason::NOT_EXPOSED,
-            format!("Service {name} is not made a {type_}, because anyone could"),
-        )
+        (Reason::NotExposed, format!("Service {name} is not made a {type_}, because anyone could"))
     };
     let message = format!(
         "{problem} read and write without credentials: set spec.auth.enabled: true, or use TLS and refuse plain clients \
          (docs/tls.md); to accept that, set spec.TLS: {{enabled: false}}"
     );
     // Other conditions report on access control that the spec has and that is not in force yet.
-    (!tls && !passwords).then_some(SpecProblem { condition, reason, message, blocks: false })
+    (!tls && !passwords).then_some(Problem::new(reason, message))
 }
 
 /// Whether the spec admits only clients with a certificate.
@@ -72,7 +63,7 @@ mod tests {
         spec["size"] = json!(1);
         let mut wanted: ServicePolicy = from_value(json!({"type": "LoadBalancer"})).unwrap();
         let problem = limit(&mut wanted, Some(present), &state(&spec, status));
-        (wanted.type_.is_some(), problem.map(|it| it.reason))
+        (wanted.type_.is_some(), problem.map(|it| it.reason.name()))
     }
 
     fn members(least: &str, new: &str) -> Value {

@@ -5,13 +5,15 @@ pub mod modes;
 pub mod obstacles;
 pub mod volumes;
 
-use api::names::condition::{TLS_READY, reason};
+use api::names::condition::TLS_READY;
+use api::names::reason::Reason;
+use api::resources::status::Problem;
 
 use crate::certificates::cache::Certificates;
 use crate::observe::state::ClusterState;
 use crate::spec::held_encryption::HeldEncryption;
 use crate::spec::pod_template::PodTemplate;
-use crate::spec::{Effective, Spec, SpecProblem};
+use crate::spec::{Effective, Spec};
 
 /// What limits the spec, besides the members.
 pub struct Surroundings {
@@ -21,9 +23,7 @@ pub struct Surroundings {
     pub is_server_a_user: Option<bool>,
     /// The present type of the Service for clients.
     pub service_type: Option<String>,
-    /// Whether the operator may read nodes.
     pub sees_nodes: bool,
-    /// Whether etcdutl writes a restored data directory.
     pub restores_with_etcdutl: bool,
 }
 
@@ -50,13 +50,11 @@ impl Effective {
     }
 }
 
-/// What is wrong with the certificates and the credentials.
-fn certificate_problems(certificates: &Certificates) -> impl Iterator<Item = SpecProblem> {
-    certificates.problems.iter().map(|problem| SpecProblem {
-        condition: problem.condition,
-        reason: problem.reason,
-        message: problem.message.clone(),
-        blocks: problem.condition == TLS_READY && !certificates.is_starting
-            || problem.reason == reason::TOKEN_KEY_UNUSABLE,
+fn certificate_problems(certificates: &Certificates) -> impl Iterator<Item = Problem> {
+    certificates.problems.iter().map(|found| {
+        let problem = Problem::new(found.reason, &found.message);
+        let blocks = problem.condition() == TLS_READY && !certificates.is_starting
+            || found.reason == Reason::TokenKeyUnusable;
+        problem.blocking(blocks)
     })
 }

@@ -1,7 +1,8 @@
 //! The size of new volumes, and what is wrong with those that exist. Pure.
 
-use api::names::condition::{STORAGE_READY, reason};
+use api::names::reason::Reason;
 use api::resources::quantity::bytes;
+use api::resources::status::Problem;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -13,7 +14,7 @@ use crate::k8s::containers::never_ran;
 use crate::observe::members::refused_sizes::RefusedSizes;
 use crate::observe::pods::volumes::{MemberVolumes, lasting, needs_remount, requested};
 use crate::observe::state::ClusterState;
-use crate::spec::{Effective, SpecProblem, size};
+use crate::spec::{Effective, size};
 
 /// Most volumes are provisioned within this time.
 const PROVISIONED: SignedDuration = SignedDuration::from_secs(15);
@@ -54,23 +55,20 @@ fn set_size(cluster: &mut Effective, size: &str) {
     }
 }
 
-/// The first problem with the volumes, if there is one.
 pub fn problems(
     cluster: &Effective,
     current: &ClusterState,
     refusals: &RefusedSizes,
-) -> Option<SpecProblem> {
-    let problem = |reason, message| {
-        Some(SpecProblem { condition: STORAGE_READY, reason, message, blocks: false })
-    };
+) -> Option<Problem> {
+    let problem = |reason, message| Some(Problem::new(reason, message));
     if let Some(message) = going(cluster, current) {
-        return problem(reason::VOLUME_GOING, message);
+        return problem(Reason::VolumeGoing, message);
     }
     if let Some(message) = pending(current) {
-        return problem(reason::VOLUME_PENDING, message);
+        return problem(Reason::VolumePending, message);
     }
     if let Some(message) = changing(cluster, current) {
-        return problem(reason::VOLUMES_CHANGING, message);
+        return problem(Reason::VolumesChanging, message);
     }
     let wanted = cluster.storage.as_ref().and_then(size)?;
     // A volume can be larger than its request, as a local disk is.
@@ -81,11 +79,10 @@ pub fn problems(
         if let Some(why) = refusals.why(claim, wanted) {
             let (name, has) = (claim.name_any(), requested(claim).unwrap_or("its size"));
             let message = format!(
-                "the volume of {name} stays at {has}, because Kubernetes refuses to resize it to {wanted}: {why}; new \
-                 members get volumes of {wanted}; to replace this one, delete its PersistentVolumeClaim and its pod \
-                 while all others are healthy"
+                "the volume of {name} stays at {has}, because Kubernetes refuses to resize it to {wanted}: {why}; to \
+                 replace it, delete its PersistentVolumeClaim and its pod while all other members are healthy"
             );
-            return problem(reason::VOLUME_NOT_GROWN, message);
+            return problem(Reason::VolumeNotGrown, message);
         }
     }
     let (number, claim) = current.claims.iter().find(|(_, it)| is_small(it) || is_growing(it))?;
@@ -102,9 +99,9 @@ pub fn problems(
     } else {
         let hint = lasting(claim, "Resizing").map_or("", |_| offline);
         let message = format!("the volume of {name} is being resized to {wanted}{hint}");
-        return problem(reason::VOLUME_GROWING, message);
+        return problem(Reason::VolumeGrowing, message);
     };
-    problem(reason::VOLUME_NOT_GROWN, format!("the volume of {name} stays at {has}, because {why}"))
+    problem(Reason::VolumeNotGrown, format!("the volume of {name} stays at {has}, because {why}"))
 }
 
 /// The volume that a member's pod waits for. If the pod has no node for another reason, its own
@@ -196,7 +193,6 @@ pub fn is_growing(claim: &PersistentVolumeClaim) -> bool {
     matches!((has, asks), (Some(has), Some(asks)) if has < asks)
 }
 
-/// The size of the volume.
 pub fn capacity(claim: &PersistentVolumeClaim) -> Option<&str> {
     let capacity = claim.status.as_ref()?.capacity.as_ref()?;
     capacity.get("storage").map(|quantity| quantity.0.as_str())

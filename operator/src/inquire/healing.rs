@@ -1,6 +1,7 @@
 //! Reads what the planner needs in order to replace unhealthy members and to spread healthy ones.
 
 use api::names::annotations::DELETE_VOLUME;
+use api::resources::status::Problem;
 use kube::ResourceExt;
 use kube::runtime::reflector::Store;
 use planner::Healing;
@@ -17,16 +18,14 @@ use crate::observe::placement::shared_nodes::Moves;
 use crate::observe::pods::foreign_data;
 use crate::observe::state::ClusterState;
 use crate::resources::placement::spreads_over_zones;
-use crate::spec::SpecProblem;
 use crate::spec::question::volume_answer;
 
-/// The repairs, and the problem of members that stay together.
 pub async fn find(
     current: &ClusterState,
     ctx: &BackupContext<'_>,
     turns: &MoveTurns,
     history: &mut History,
-) -> Result<(Repairs, Option<SpecProblem>), Error> {
+) -> Result<(Repairs, Option<Problem>), Error> {
     let cluster = ctx.cluster;
     let nodes = ctx.caches.nodes.as_ref().map_or_default(Store::state);
     let layout = Layout::of(current, &nodes, spreads_over_zones(cluster));

@@ -24,7 +24,6 @@ use crate::observe::{earlier_cluster, name_clash};
 use crate::record::replacements;
 use crate::spec::pitfalls;
 
-/// Asks all questions for the cluster of `at`.
 pub async fn inquire(
     at: &BackupContext<'_>,
     current: &ClusterState,
@@ -38,7 +37,7 @@ pub async fn inquire(
     let shared = Box::pin(history.foreign_services.problem(client, current, from, now())).await?;
     let old_etcd = Box::pin(history.old_etcd.problem(client, current, now())).await;
     let replaced = Box::pin(replaced_stateful_set::problem(client, current, cluster)).await?;
-    let (waits, about_start) = replaced.or_else(|| migration::freeze(current, cluster)).unzip();
+    let waits = replaced.or_else(|| migration::freeze(current, cluster));
     let (repairs, together) = Box::pin(healing::find(current, at, turns, history)).await?;
     let read_back = Box::pin(history.store_reader.read(current, cluster, watches)).await;
     let running = Box::pin(adoption::find(client, current, cluster, caches)).await;
@@ -55,7 +54,8 @@ pub async fn inquire(
         name_clash::problem(caches, object),
         earlier_cluster::problem(caches, object),
     ];
-    let problems = (in_kubernetes.into_iter().flatten())
+    let problems = (cluster.problems.iter().cloned())
+        .chain(in_kubernetes.into_iter().flatten())
         .chain(pitfalls::find(object))
         .chain([old_etcd, shared, waits].into_iter().flatten())
         .chain(needed::problems(current, &cluster.held_encryption))
@@ -71,7 +71,7 @@ pub async fn inquire(
         chosen,
         preflight,
         problems: problems.collect(),
-        questions: about_start.into_iter().chain(migration::removal(current, cluster)).collect(),
+        about_old_members: migration::removal(current, cluster),
         start,
     })
 }

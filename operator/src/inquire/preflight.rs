@@ -26,15 +26,11 @@ const BOUND_WITHIN: SignedDuration = SignedDuration::from_mins(2);
 /// Kubernetes adds this annotation to a PVC when it asks a provisioner for a volume.
 const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
-/// What the check needs.
 pub struct PreflightCheck<'a> {
-    /// The Kubernetes API.
     pub client: &'a Client,
     /// The spec of new members.
     pub cluster: &'a Effective,
-    /// What was read.
     pub current: &'a ClusterState,
-    /// Image of the guard.
     pub init_image: &'a str,
 }
 

@@ -19,9 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use head::{Cached, Head};
 
-/// How many objects stay parsed.
 const PARSED: usize = 64;
-/// How many deleted objects are remembered.
 const DELETED: usize = 64;
 
 /// The objects of one kind, as the watch has seen them last.
@@ -81,7 +79,6 @@ impl<K> Clone for Cache<K> {
 }
 
 impl<K: Cached> Cache<K> {
-    /// The object of this name.
     pub fn get(&self, key: &ObjectRef<K>) -> Option<Arc<K>> {
         let Objects { entries, recent, .. } = &mut *self.objects();
         let namespace = key.namespace.as_deref().unwrap_or_default();

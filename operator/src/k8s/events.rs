@@ -29,14 +29,12 @@ pub struct EventRecorder {
 type EventKey = (Option<String>, Option<String>);
 
 impl EventRecorder {
-    /// The recorder of the replica with this name.
     pub fn new(client: &Client, replica: &str) -> Self {
         let reporter =
             Reporter { controller: "etcd-operator".into(), instance: Some(replica.to_owned()) };
         Self { client: client.clone(), reporter, recorders: Mutex::default() }
     }
 
-    /// Writes Events about an object.
     pub async fn publish<K>(&self, object: &K, events: &[ClusterEvent])
     where
         K: Resource<DynamicType = ()> + Sync,
@@ -95,17 +93,22 @@ impl EventRecorder {
 /// An Event before it is written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterEvent {
-    /// Whether the type is `Warning`.
     pub warning: bool,
     /// The reason, in camel case. Users and scripts depend on it.
     pub reason: &'static str,
-    /// The message.
     pub note: String,
-    /// The pod that the Event is about, if any.
     pub pod: Option<String>,
 }
 
 impl ClusterEvent {
+    pub fn normal(reason: &'static str, note: impl Into<String>) -> Self {
+        Self { warning: false, reason, note: note.into(), pod: None }
+    }
+
+    pub fn warning(reason: &'static str, note: impl Into<String>) -> Self {
+        Self { warning: true, ..Self::normal(reason, note) }
+    }
+
     /// The Event in the form that the recorder needs.
     pub fn event(&self, namespace: &str) -> Event {
         let secondary = self.pod.as_ref().map(|pod| ObjectReference {

@@ -94,7 +94,7 @@ impl FakeApiServer {
                     continue;
                 }
                 let body = serde_json::from_slice(&body).unwrap_or(Value::Null);
-                let is_list = query.contains("limit=") || query.contains("labelSelector=");
+                let is_list = query.contains("limit=") || query.contains("Selector=");
                 let path = parts.uri.path();
                 let (status, answer) = server.rows().answer(&parts.method, path, body, is_list);
                 if query.contains("dryRun=All") && status == StatusCode::CREATED {

@@ -9,7 +9,6 @@ use crate::k8s::is_not_found;
 use crate::k8s::objects::{Namespaced, Objects};
 use crate::k8s::watches::GuardedCluster;
 
-/// Whether the object has this finalizer.
 pub fn is_on(object: &impl Resource, finalizer: &str) -> bool {
     object.meta().finalizers.iter().flatten().any(|other| other == finalizer)
 }
@@ -49,7 +48,6 @@ async fn write<K: Namespaced>(
         .await
 }
 
-/// Whether this cluster is being deleted and has a finalizer of the operator.
 pub fn holds_deletion(cluster: &GuardedCluster) -> bool {
     let is_deleted = cluster.meta().deletion_timestamp.is_some();
     is_deleted && finalizers::OF_CLUSTERS.iter().any(|finalizer| is_on(cluster, finalizer))

@@ -39,7 +39,6 @@ impl LeaseState {
     }
 }
 
-/// Name of the operator's Lease.
 pub const NAME: &str = "etcd-operator";
 
 /// Another replica takes over after this many seconds without a renewal (client-go's default).

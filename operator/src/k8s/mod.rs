@@ -20,7 +20,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt;
 use kube::core::Status;
+use planner::names::ClusterName;
 
 use crate::error::Error;
 
@@ -56,31 +58,31 @@ fn is_denial(status: &Status) -> bool {
     ["denied the request", "denied request"].iter().any(|words| status.message.contains(words))
 }
 
-/// Whether the object does not exist.
+pub fn answer(error: &Error) -> Option<&Status> {
+    let Error::Kubernetes { source, .. } = error else { return None };
+    let kube::Error::Api(status) = source.as_ref() else { return None };
+    Some(status)
+}
+
 pub fn is_not_found(error: &Error) -> bool {
-    let Error::Kubernetes { source, .. } = error else { return false };
-    matches!(source.as_ref(), kube::Error::Api(status) if status.is_not_found() && !is_denial(status))
+    answer(error).is_some_and(|status| status.is_not_found() && !is_denial(status))
 }
 
 /// Whether the API server refuses this call for a lasting reason: a missing right, a policy or a validation rule.
 pub fn is_refused(error: &Error) -> bool {
-    let Error::Kubernetes { source, .. } = error else { return false };
-    let passes = |code| matches!(code, 404 | 408 | 409 | 429);
-    matches!(source.as_ref(), kube::Error::Api(status)
-        if (400..500).contains(&status.code) && !passes(status.code) || is_denial(status))
+    let lasts = |code| (400..500).contains(&code) && !matches!(code, 404 | 408 | 409 | 429);
+    answer(error).is_some_and(|status| lasts(status.code) || is_denial(status))
 }
 
 /// Whether the API server refuses the object itself: because of a quota, a policy or a validation rule.
 pub fn is_unacceptable(error: &Error) -> bool {
-    let Error::Kubernetes { source, .. } = error else { return false };
-    let kube::Error::Api(status) = source.as_ref() else { return false };
-    (matches!(status.code, 403 | 422) || is_denial(status)) && !is_namespace_ending(error)
+    answer(error).is_some_and(|status| matches!(status.code, 403 | 422) || is_denial(status))
+        && !is_namespace_ending(error)
 }
 
 /// Whether the code stands for a timeout, an overload or an internal error. A webhook may report those as a denial.
 fn has_temporary_code(error: &Error) -> bool {
-    let Error::Kubernetes { source, .. } = error else { return false };
-    matches!(source.as_ref(), kube::Error::Api(status) if matches!(status.code, 408 | 429 | 500..))
+    answer(error).is_some_and(|status| matches!(status.code, 408 | 429 | 500..))
 }
 
 /// Whether a policy or a validation rule refuses this write until a person acts. An update that is merely invalid does not
@@ -96,16 +98,13 @@ pub fn is_ruled_out(error: &Error) -> bool {
 
 /// Whether the API server refuses a change of an immutable field, such as the UID: another object has the name now.
 pub fn is_another(error: &Error) -> bool {
-    let Error::Kubernetes { source, .. } = error else { return false };
-    matches!(source.as_ref(), kube::Error::Api(status) if status.code == 422 && !is_denial(status))
+    answer(error).is_some_and(|status| status.code == 422 && !is_denial(status))
 }
 
 /// Whether the namespace is being deleted: nothing can be created there.
 pub fn is_namespace_ending(error: &Error) -> bool {
-    let Error::Kubernetes { source, .. } = error else { return false };
-    let kube::Error::Api(status) = source.as_ref() else { return false };
-    let causes = status.details.iter().flat_map(|details| &details.causes);
-    causes.into_iter().any(|cause| cause.reason == "NamespaceTerminating")
+    let details = answer(error).and_then(|status| status.details.as_ref());
+    details.is_some_and(|it| it.causes.iter().any(|cause| cause.reason == "NamespaceTerminating"))
 }
 
 /// Kubernetes keeps whole seconds; a fraction would differ from what is read back.
@@ -122,4 +121,8 @@ pub fn message(error: &Error) -> String {
         },
         other => other.to_string(),
     }
+}
+
+pub fn name_of(cluster: &impl ResourceExt) -> ClusterName {
+    ClusterName { namespace: cluster.namespace().unwrap_or_default(), name: cluster.name_any() }
 }

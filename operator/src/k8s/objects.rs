@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use crate::error::Error;
 use crate::k8s::{is_not_found, with_timeout};
 
-/// A kind of object that belongs to a namespace.
 pub trait Namespaced:
     Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned
 {
@@ -31,84 +30,21 @@ impl<K> Namespaced for K where
 pub struct Objects<K>(Api<K>);
 
 impl<K: Namespaced> Objects<K> {
-    /// The objects in this namespace.
     pub fn new(client: &Client, namespace: &str) -> Self {
         Self(Api::namespaced(client.clone(), namespace))
     }
 
-    /// The objects in the namespace of this object.
     pub fn in_namespace_of(client: &Client, object: &impl Resource) -> Self {
         Self::new(client, &object.namespace().unwrap_or_default())
     }
 
-    /// Reads the object of this name, if it exists.
     pub async fn get(&self, name: &str, what: &'static str) -> Result<Option<K>, Error> {
         Box::pin(with_timeout(what, self.0.get_opt(name))).await
     }
 
-    /// Reads the objects that have these labels.
     pub async fn list(&self, selector: &str, what: &'static str) -> Result<Vec<K>, Error> {
         let params = ListParams::default().labels(selector);
         Ok(Box::pin(with_timeout(what, self.0.list(&params))).await?.items)
-    }
-
-    /// Creates this object. Fails with [`Error::Conflict`] if the name is in use.
-    pub async fn create(&self, object: &K, what: &'static str) -> Result<K, Error>
-    where
-        K: Serialize,
-    {
-        tracing::info!(kind = %K::kind(&()), name = object.name_any(), "{what}");
-        self.post(object, &post_params(), what).await
-    }
-
-    /// Fails as [`Self::create`] would, and creates nothing.
-    pub async fn dry_run(&self, object: &K, what: &'static str) -> Result<K, Error>
-    where
-        K: Serialize,
-    {
-        self.post(object, &PostParams { dry_run: true, ..post_params() }, what).await
-    }
-
-    async fn post(&self, object: &K, params: &PostParams, what: &'static str) -> Result<K, Error>
-    where
-        K: Serialize,
-    {
-        let mut created = Box::pin(with_timeout(what, self.0.create(params, object))).await;
-        if let Err(Error::Kubernetes { is_creation, .. }) = &mut created {
-            *is_creation = true;
-        }
-        created
-    }
-
-    /// Replaces the object. Fails with [`Error::Conflict`] if the object has changed since it was read.
-    pub async fn replace(&self, object: &K, what: &'static str) -> Result<K, Error>
-    where
-        K: Serialize,
-    {
-        let name = object.name_any();
-        tracing::info!(kind = %K::kind(&()), name, "{what}");
-        Box::pin(with_timeout(what, self.0.replace(&name, &post_params(), object))).await
-    }
-
-    /// The same for the status alone.
-    pub async fn replace_status(&self, object: &K, what: &'static str) -> Result<K, Error>
-    where
-        K: Serialize,
-    {
-        let name = object.name_any();
-        Box::pin(with_timeout(what, self.0.replace_status(&name, &post_params(), object))).await
-    }
-
-    /// Server-side apply. Fails with [`Error::Conflict`] unless the object has the UID and the resource version in
-    /// `object`.
-    pub async fn apply(&self, object: &K, what: &'static str) -> Result<K, Error>
-    where
-        K: Serialize,
-    {
-        let name = object.name_any();
-        tracing::info!(kind = %K::kind(&()), name, "{what}");
-        let params = PatchParams::apply(api::names::FIELD_MANAGER).force();
-        Box::pin(with_timeout(what, self.0.patch(&name, &params, &Patch::Apply(object)))).await
     }
 
     /// Merges a change into the object, also if the object has changed since it was read.
@@ -120,6 +56,19 @@ impl<K: Namespaced> Objects<K> {
     ) -> Result<K, Error> {
         let seen = json!({"uid": there.uid()});
         self.send(there, Patch::Merge(with_metadata(change, seen)), what).await
+    }
+
+    /// The same, but an object that does not exist any more is no error.
+    pub async fn patch_if_there(
+        &self,
+        there: &impl Resource,
+        change: Value,
+        what: &'static str,
+    ) -> Result<(), Error> {
+        match self.patch(there, change, what).await {
+            Err(error) if !is_not_found(&error) => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Merges a change into the object. Fails with [`Error::Conflict`] if the object has changed since it was read.
@@ -171,7 +120,6 @@ impl<K: Namespaced> Objects<K> {
         self.delete_with(there, DeleteOptions { if_unchanged: true, grace: None }, what).await
     }
 
-    /// Deletes the object with these options.
     pub async fn delete_with(
         &self,
         there: &impl Resource,
@@ -193,7 +141,49 @@ impl<K: Namespaced> Objects<K> {
     }
 }
 
-/// How an object is deleted.
+impl<K: Namespaced + Serialize> Objects<K> {
+    /// Creates this object. Fails with [`Error::Conflict`] if the name is in use.
+    pub async fn create(&self, object: &K, what: &'static str) -> Result<K, Error> {
+        tracing::info!(kind = %K::kind(&()), name = object.name_any(), "{what}");
+        self.post(object, &post_params(), what).await
+    }
+
+    /// Fails as [`Self::create`] would, and creates nothing.
+    pub async fn dry_run(&self, object: &K, what: &'static str) -> Result<K, Error> {
+        self.post(object, &PostParams { dry_run: true, ..post_params() }, what).await
+    }
+
+    async fn post(&self, object: &K, params: &PostParams, what: &'static str) -> Result<K, Error> {
+        let mut created = Box::pin(with_timeout(what, self.0.create(params, object))).await;
+        if let Err(Error::Kubernetes { is_creation, .. }) = &mut created {
+            *is_creation = true;
+        }
+        created
+    }
+
+    /// Replaces the object. Fails with [`Error::Conflict`] if the object has changed since it was read.
+    pub async fn replace(&self, object: &K, what: &'static str) -> Result<K, Error> {
+        let name = object.name_any();
+        tracing::info!(kind = %K::kind(&()), name, "{what}");
+        Box::pin(with_timeout(what, self.0.replace(&name, &post_params(), object))).await
+    }
+
+    /// The same for the status alone.
+    pub async fn replace_status(&self, object: &K, what: &'static str) -> Result<K, Error> {
+        let name = object.name_any();
+        Box::pin(with_timeout(what, self.0.replace_status(&name, &post_params(), object))).await
+    }
+
+    /// Server-side apply. Fails with [`Error::Conflict`] unless the object has the UID and the resource version in
+    /// `object`.
+    pub async fn apply(&self, object: &K, what: &'static str) -> Result<K, Error> {
+        let name = object.name_any();
+        tracing::info!(kind = %K::kind(&()), name, "{what}");
+        let params = PatchParams::apply(api::names::FIELD_MANAGER).force();
+        Box::pin(with_timeout(what, self.0.patch(&name, &params, &Patch::Apply(object)))).await
+    }
+}
+
 #[derive(Clone, Copy, Default)]
 pub struct DeleteOptions {
     /// Fails with [`Error::Conflict`] if the object has changed since it was read.

@@ -38,18 +38,14 @@ const PAGE_SIZE: u32 = 100;
 /// A `Cluster` that may be malformed. One malformed object must not stop the watch of all others.
 pub type GuardedCluster = DeserializeGuard<Cluster>;
 
-/// A `Backup` that may be malformed.
 pub type GuardedBackup = DeserializeGuard<Backup>;
 
-/// An `EtcdRestore` that may be malformed.
 pub type GuardedRestore = DeserializeGuard<EtcdRestore>;
 
-/// The caches, one for each watch.
 #[derive(Clone)]
 pub struct Caches {
     /// The only namespace that is watched; `None` for all.
     pub namespace: Option<String>,
-    /// All clusters in scope.
     pub clusters: Store<GuardedCluster>,
     /// Pods labelled as etcd members.
     pub pods: Cache<Pod>,
@@ -59,13 +55,10 @@ pub struct Caches {
     pub budgets: Cache<PodDisruptionBudget>,
     /// `EndpointSlices` with the addresses of the Services.
     pub slices: Cache<EndpointSlice>,
-    /// All `Backup` objects in scope.
     pub backups: Cache<GuardedBackup>,
     /// All `EtcdRestore` objects in scope. Nothing waits for it, so that a role without that right stops no healing.
     pub restores: Store<GuardedRestore>,
-    /// Deployments of backup sidecars.
     pub deployments: Cache<Deployment>,
-    /// `ConfigMaps` of backup sidecars.
     pub config_maps: Cache<ConfigMap>,
     /// `PersistentVolumeClaims` of backup volumes.
     pub claims: Cache<PersistentVolumeClaim>,
@@ -73,33 +66,20 @@ pub struct Caches {
     pub nodes: Option<Store<Node>>,
 }
 
-/// A stream of changed objects, for the controller.
 pub type Trigger<K> =
     std::pin::Pin<Box<dyn Stream<Item = Result<K, watcher::Error>> + Send + 'static>>;
 
-/// The triggers that belong to [`Caches`].
 pub struct Triggers {
-    /// Changed clusters.
     pub clusters: Trigger<GuardedCluster>,
-    /// Changed pods.
     pub pods: Trigger<Pod>,
-    /// Changed services.
     pub services: Trigger<Service>,
-    /// Changed `PodDisruptionBudgets`.
     pub budgets: Trigger<PodDisruptionBudget>,
-    /// Changed `EndpointSlices`.
     pub slices: Trigger<EndpointSlice>,
-    /// Changed backups.
     pub backups: Trigger<GuardedBackup>,
-    /// Changed `EtcdRestore` objects.
     pub restores: Trigger<GuardedRestore>,
-    /// Changed Deployments.
     pub deployments: Trigger<Deployment>,
-    /// Changed `ConfigMaps`.
     pub config_maps: Trigger<ConfigMap>,
-    /// Changed `PersistentVolumeClaims`.
     pub claims: Trigger<PersistentVolumeClaim>,
-    /// Changed nodes.
     pub nodes: Option<Trigger<Node>>,
 }
 
@@ -277,7 +257,6 @@ fn differences<K: Resource>(before: Vec<Arc<K>>, mut after: Vec<Arc<K>>) -> Vec<
     after
 }
 
-/// Where the cluster and its pods are read from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadFrom {
     /// The caches, which may lag. They are enough to see whether anything needs to change.

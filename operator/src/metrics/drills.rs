@@ -88,7 +88,6 @@ impl DrillMetrics {
         }
     }
 
-    /// Counts a drill that has ended.
     pub fn count(&self, row: &DrillStatus) {
         self.ended
             .get_or_create(&ResultLabels { store: row.store.clone(), result: row.result.clone() })

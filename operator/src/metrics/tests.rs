@@ -2,6 +2,8 @@
 
 use api::resources::status::RecentBackupStatus;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
 use super::*;
 
 fn text(registry: &Registry) -> String {
@@ -57,15 +59,27 @@ fn a_condition_has_one_series_which_ends_with_its_cluster() {
             r#"cluster_condition{{namespace="shop",name="orders",condition="Available",status="{status}",reason="QuorumHealthy"}} 1"#
         )
     };
-    metrics.conditions("shop", "orders", &[is("True")]);
+    metrics.status(
+        "shop",
+        "orders",
+        &ClusterStatus { conditions: vec![is("True")], ..ClusterStatus::default() },
+    );
     assert!(text(&registry).contains(&line("True")), "{}", text(&registry));
-    metrics.conditions("shop", "orders", &[is("False")]);
+    metrics.status(
+        "shop",
+        "orders",
+        &ClusterStatus { conditions: vec![is("False")], ..ClusterStatus::default() },
+    );
     let series = text(&registry);
     assert!(series.contains(&line("False")) && !series.contains(&line("True")), "{series}");
     metrics.clusters(std::iter::empty());
     assert!(!text(&registry).contains("orders"), "{}", text(&registry));
     metrics.members("shop", "orders", 3, 3);
-    metrics.conditions("shop", "orders", &[is("False")]);
+    metrics.status(
+        "shop",
+        "orders",
+        &ClusterStatus { conditions: vec![is("False")], ..ClusterStatus::default() },
+    );
     metrics.rebuild_expected("shop", "orders", true);
     let expected = r#"cluster_rebuild_expected{namespace="shop",name="orders"} 1"#;
     assert!(text(&registry).contains(expected), "{}", text(&registry));
@@ -138,4 +152,20 @@ fn the_counters_of_steps_and_drills_start_at_zero() {
         }
     }
     assert!(series.contains(r#"drills_total{store="copy",result="Disproven"} 0"#), "{series}");
+}
+
+#[test]
+fn a_problem_has_a_series_while_it_needs_attention() {
+    let mut registry = Registry::default();
+    let metrics = Metrics::register(&mut registry);
+    let with = |reasons: &[api::names::reason::Reason]| {
+        let problems = reasons.iter().map(|it| Problem::new(*it, "")).collect();
+        metrics.status("shop", "kv", &ClusterStatus { problems, ..ClusterStatus::default() });
+        text(&registry).lines().filter(|it| it.starts_with("cluster_problem")).collect::<String>()
+    };
+    let (denied, scaling) =
+        (api::names::reason::Reason::Denied, api::names::reason::Reason::Scaling);
+    let labels = r#"namespace="shop",name="kv",reason="Denied",condition="BackupHealthy",status="False",rank="Data",follows="false""#;
+    assert_eq!(with(&[denied, scaling]), format!("cluster_problem{{{labels}}} 1"));
+    assert_eq!(with(&[scaling]), "");
 }

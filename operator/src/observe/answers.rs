@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::resources::status::{Downtime, Question};
+use api::resources::status::{Downtime, Problem, Question};
 use jiff::Timestamp;
 use planner::{Healing, Preflight, ReadBack, RestoreSource, RunningCluster, Sharing};
 
 use crate::observe::backups::start::StartCheck;
 use crate::observe::old_cluster::obstacle::Obstacle;
 use crate::resources::placement::NodeLimits;
-use crate::spec::SpecProblem;
 
 /// The answers of one reconcile. An empty field means that the thing does not exist.
 #[derive(Default)]
@@ -30,10 +29,16 @@ pub struct Answers {
     pub start: StartCheck,
     /// Whether members that stop could be created again.
     pub preflight: Preflight,
-    /// The problems that were found meanwhile.
-    pub problems: Vec<SpecProblem>,
-    /// Their questions.
-    pub questions: Vec<Question>,
+    /// Those of the effective spec, and those that were found meanwhile.
+    pub problems: Vec<Problem>,
+    /// The question whether the clients of an adopted etcd have moved.
+    pub about_old_members: Option<Question>,
+}
+
+impl Answers {
+    pub fn blocked(&self) -> Option<&Problem> {
+        self.problems.iter().find(|problem| problem.blocks)
+    }
 }
 
 /// Members that are down, or share a node.

@@ -3,11 +3,11 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use api::names::condition::{self, reason};
 use api::names::objects::data_claim;
+use api::names::reason::Reason;
 use api::names::{annotations, labels};
 use api::resources::Cluster;
-use api::resources::status::Choice;
+use api::resources::status::{Choice, Problem};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
@@ -20,7 +20,7 @@ use crate::observe::members::modes::{annotated_tls, tls_of_pod};
 use crate::observe::pods::state::pod_state;
 use crate::spec::confirmation::is_confirmed;
 use crate::spec::modes::TlsProgress;
-use crate::spec::{SpecProblem, question};
+use crate::spec::question;
 
 /// The volumes and pods of an earlier cluster of this name that may hold its data.
 #[derive(Debug, Default)]
@@ -63,7 +63,6 @@ impl EarlierCluster {
         Some(Self { uid, claims, pods })
     }
 
-    /// Whether the user has approved that this cluster takes them over.
     pub fn is_approved(&self, cluster: &Cluster) -> bool {
         cluster.annotations().get(annotations::TAKE_OVER) == Some(&self.uid)
     }
@@ -117,7 +116,6 @@ impl EarlierCluster {
     }
 }
 
-/// The choice to continue with the objects `names` of the earlier cluster `uid`.
 pub fn take_over(uid: &str, names: &str) -> Choice {
     question::choice(
         annotations::TAKE_OVER,
@@ -129,19 +127,17 @@ pub fn take_over(uid: &str, names: &str) -> Choice {
 }
 
 /// Why a cluster that has served does not take over an earlier one's data, although the user has approved that.
-pub fn problem(caches: &Caches, cluster: &Cluster) -> Option<SpecProblem> {
+pub fn problem(caches: &Caches, cluster: &Cluster) -> Option<Problem> {
     cluster.status.as_ref().filter(|status| status.served)?;
     let refused = EarlierCluster::find(caches, cluster)
         .filter(|earlier| earlier.is_approved(cluster) && !earlier.fits(cluster))?;
     let (names, key) = (refused.names(), annotations::TAKE_OVER);
-    Some(SpecProblem {
-        condition: condition::DEGRADED,
-        reason: reason::NAME_CLASH,
-        message: format!(
+    Some(Problem::new(
+        Reason::NameClash,
+        format!(
             "{names} cannot be taken over, because the cluster has data of its own: remove the annotation {key}"
         ),
-        blocks: false,
-    })
+    ))
 }
 
 pub(crate) fn uid_of(meta: &ObjectMeta) -> Option<&String> {

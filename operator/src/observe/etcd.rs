@@ -22,7 +22,9 @@ use tokio::sync::SetOnce;
 
 use crate::certificates::connections::{Answer, EtcdConnections};
 use crate::clock;
-use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER};
+use crate::k8s::containers::{
+    ETCD_CONTAINER, GUARD_CONTAINER, app_container, init_container, is_finished, is_running,
+};
 use crate::observe::etcd::corruption::Corruption;
 use crate::observe::etcd::member_answer::{MemberAnswer, OldMemberAnswer};
 use crate::observe::pods::is_marked;
@@ -32,10 +34,8 @@ const READERS: usize = 3;
 /// How long a member on a node that is away is waited for after a quorum has answered.
 const AFTER_QUORUM: Duration = Duration::from_millis(200);
 
-/// What etcd reports.
 #[derive(Default)]
 pub struct EtcdState {
-    /// The answers of the members that were asked, by member number.
     pub answers: BTreeMap<u32, MemberAnswer>,
     /// The answers of members that an adopted etcd cluster had before.
     pub old: Vec<OldMemberAnswer>,
@@ -124,7 +124,6 @@ impl EtcdState {
         self.answers.values().chain(self.old.iter().map(|old| &old.answer))
     }
 
-    /// What all members report that answer.
     pub fn statuses(&self) -> impl Iterator<Item = &MemberStatus> {
         self.all_answers().filter_map(|answer| answer.status.as_ref().ok())
     }
@@ -152,7 +151,6 @@ impl EtcdState {
         old.find(|status| status.member_id == id)
     }
 
-    /// The leader's member ID, from the status of the member that gave the list.
     pub fn leader(&self) -> Option<u64> {
         let (list, _) = self.list.as_ref()?;
         let reader = self.statuses().find(|status| status.member_id == list.answered_by)?;
@@ -173,7 +171,6 @@ impl EtcdState {
         })
     }
 
-    /// The alarms of the etcd cluster, as far as its members report them.
     pub fn alarms(&self, known: Option<ClusterId>) -> BTreeSet<Alarm> {
         let cluster = known.or(self.list.as_ref().map(|(list, _)| list.cluster_id));
         let statuses = self.answers.values().filter_map(|answer| answer.status.as_ref().ok());
@@ -181,7 +178,6 @@ impl EtcdState {
         ours.flat_map(MemberStatus::alarms).collect()
     }
 
-    /// Whether this member holds wrong data, as far as that is known.
     pub fn is_corrupt(&self, number: u32) -> bool {
         match &self.wrong {
             Corruption::Outvoted(wrong) => wrong.contains(&number),
@@ -317,15 +313,9 @@ fn address(pod: &Pod) -> Option<String> {
     let ip = status.pod_ip.clone().filter(|ip| !ip.is_empty())?;
     let joins = kube::ResourceExt::annotations(pod).get(api::names::annotations::ROLE)
         != Some(&api::names::annotations::ROLE_SEED.to_owned());
-    let guard = status.init_container_statuses.iter().flatten().find(|c| c.name == GUARD_CONTAINER);
-    let gated =
-        guard.is_some_and(|guard| guard.state.as_ref().is_some_and(|s| s.running.is_some()));
-    let ended = matches!(status.phase.as_deref(), Some("Failed" | "Succeeded"));
-    let started = status.container_statuses.iter().flatten().any(|container| {
-        let running = container.state.as_ref().is_some_and(|state| state.running.is_some());
-        container.name == ETCD_CONTAINER && running
-    });
-    (!ended && (started || !(joins && gated))).then_some(ip)
+    let gated = init_container(pod, GUARD_CONTAINER).is_some_and(is_running);
+    let started = app_container(pod, ETCD_CONTAINER).is_some_and(is_running);
+    (!is_finished(pod) && (started || !(joins && gated))).then_some(ip)
 }
 
 #[cfg(test)]

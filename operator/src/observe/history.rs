@@ -30,7 +30,6 @@ use crate::observe::refused_writes::RefusedWrites;
 use crate::sidecar::comparison::Comparisons;
 use crate::sidecar::pins::BackupPin;
 
-/// What is remembered of one cluster.
 #[derive(Default)]
 pub struct History {
     /// How long members have been down. The status records that, so a restart loses only the last moments.
@@ -45,11 +44,8 @@ pub struct History {
     pub short_reads: ShortReads,
     /// The nodes on which the members' volumes can be used.
     pub volume_nodes: VolumeNodes,
-    /// Pods that Kubernetes refused.
     pub refused_pods: RefusedPods,
-    /// Since when a quota has no room for a new member's volume.
     pub no_room: NoRoom,
-    /// Sizes of volumes that Kubernetes refused.
     pub refused_sizes: RefusedSizes,
     /// The backup that a restore keeps from being pruned.
     pub pinned_backup: BackupPin,
@@ -57,15 +53,11 @@ pub struct History {
     pub needed_backup: BackupPin,
     /// What is read back in place of a survivor's backup.
     pub store_reader: StoreReader,
-    /// What the sidecar has said about later data.
     pub comparisons: Comparisons,
     /// Before this time, the backups of the cluster whose volumes were taken over are not listed again.
     pub predecessor_due: Option<Timestamp>,
-    /// The compaction or defragmentation that runs.
     pub maintenance: MaintenanceTasks,
-    /// The Raft index after which members need a snapshot for an upgrade.
     pub raft_snapshots: RaftSnapshots,
-    /// When etcd's authentication was last seen to be as the spec says.
     pub authentication: LastAuthentication,
     /// The connections to the running etcd that is copied.
     pub copy_access: Option<CopyAccess>,
@@ -81,7 +73,6 @@ pub struct History {
     pub known_user: KnownUser,
     /// The highest revision that a member has reported.
     pub highest_seen: HighestSeen,
-    /// Since when the cluster has made no progress toward its spec.
     pub progress: ProgressClock,
     /// Since when writes fail.
     pub refused_writes: RefusedWrites,

@@ -3,8 +3,6 @@
 //! A status can be lost: a tool replaces it by an empty one, or does not restore it. Objects that
 //! the operator creates only after the cluster has served still exist then, with the Cluster's UID.
 
-use std::sync::Arc;
-
 use api::names::objects;
 use api::resources::Cluster;
 use kube::ResourceExt;
@@ -22,11 +20,8 @@ pub fn has_traces(caches: &Caches, cluster: &Cluster, name: &ClusterName) -> boo
         || is_there(&caches.deployments, &objects::backup_sidecar(&name.name), name, &uid)
 }
 
-fn is_there<K>(cache: &Cache<K>, object: &str, name: &ClusterName, uid: &str) -> bool
-where
-    K: Cached,
-{
-    let there: Option<Arc<K>> = cache.get(&ObjectRef::<K>::new(object).within(&name.namespace));
+fn is_there<K: Cached>(cache: &Cache<K>, object: &str, name: &ClusterName, uid: &str) -> bool {
+    let there = cache.get(&ObjectRef::new(object).within(&name.namespace));
     there.is_some_and(|there| is_owned(there.meta(), uid))
 }
 

@@ -32,7 +32,6 @@ use std::sync::Arc;
 use api::names::labels;
 use api::resources::Cluster;
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, Client, ResourceExt};
 use planner::names::ClusterName;
@@ -43,9 +42,10 @@ use planner::{
 use crate::certificates::cache;
 use crate::certificates::connections::EtcdConnections;
 use crate::error::Error;
+use crate::k8s::objects::Objects;
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::{Caches, GuardedCluster, ReadFrom};
-use crate::k8s::{is_not_found, with_timeout};
+use crate::k8s::{is_not_found, name_of, with_timeout};
 use crate::observe::backups::{in_place, start};
 use crate::observe::etcd::EtcdState;
 use crate::observe::etcd::corruption::Corruption;
@@ -56,9 +56,8 @@ use crate::observe::members::short_reads::ShortReads;
 use crate::observe::members::{databases, pod_shutdown, revisions, unlabelled_pods, votes};
 use crate::observe::nodes::Nodes;
 use crate::observe::old_cluster::{copy_source, old_members};
-use crate::observe::pods::dns;
-use crate::observe::pods::volumes;
 use crate::observe::pods::volumes::MemberVolumes;
+use crate::observe::pods::{dns, volumes};
 use crate::observe::state::ClusterState;
 use crate::{clock, spec};
 
@@ -72,10 +71,7 @@ pub async fn read(
     history: &mut History,
 ) -> Result<Option<ClusterState>, Error> {
     let Some(cluster) = cluster(client, caches, key, from).await? else { return Ok(None) };
-    let name = ClusterName {
-        namespace: cluster.namespace().unwrap_or_default(),
-        name: cluster.name_any(),
-    };
+    let name = name_of(&*cluster);
     // A cluster that is not started gets no Secret, since another cluster may need the name.
     let is_held = cluster.spec.paused
         || name_clash::is_held(caches, &cluster)
@@ -157,7 +153,6 @@ pub async fn read(
     }))
 }
 
-/// The numbers of all members that the status, the pods or etcd name.
 fn numbers(
     record: &Record,
     pods: &BTreeMap<u32, Arc<Pod>>,
@@ -240,16 +235,10 @@ pub(crate) async fn owned_pods(
     let candidates = match from {
         ReadFrom::Cached => caches.pods.of_cluster(name),
         ReadFrom::Fresh => {
-            let api: Api<Pod> = Api::namespaced(client.clone(), &name.namespace);
-            let ours = ListParams::default().labels(&format!(
-                "{}={},{}={}",
-                labels::APP,
-                labels::APP_ETCD,
-                labels::CLUSTER,
-                name.name
-            ));
-            let pods = with_timeout("listing the pods", api.list(&ours)).await?;
-            pods.items.into_iter().map(Arc::new).collect()
+            let ours =
+                format!("{}={},{}={}", labels::APP, labels::APP_ETCD, labels::CLUSTER, name.name);
+            let pods = Objects::<Pod>::new(client, &name.namespace);
+            pods.list(&ours, "listing the pods").await?.into_iter().map(Arc::new).collect()
         }
     };
     let numbered = |pod: Arc<Pod>| name.number(&pod.name_any()).map(|number| (number, pod));
@@ -326,10 +315,8 @@ fn member_pods(
     let published = dns::published(caches, name);
     let read = |(&number, pod): (&u32, &Arc<Pod>)| {
         let host = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
-        let node = host.map_or(NodeState::Ready, |node| match nodes.state(node) {
-            NodeState::Unknown => nodes::by_pod(pod, clock::now()),
-            known => known,
-        });
+        let node =
+            host.map_or(NodeState::Ready, |node| nodes.state_of_pod(node, pod, clock::now()));
         let is_published = pod.uid().is_some_and(|uid| published.contains(&uid));
         let is_node_ending = host.is_some_and(|host| nodes.is_ending(host));
         let shutting_down = pod_shutdown::waits(pod, is_node_ending, clock::now());

@@ -7,28 +7,27 @@
 
 use std::collections::BTreeSet;
 
-use api::names::condition::{self, reason};
 use api::names::objects::{self, Kind};
+use api::names::reason::Reason;
 use api::resources::Cluster;
+use api::resources::status::Problem;
 use k8s_openapi::api::core::v1::Service;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Resource, ResourceExt};
 
 use crate::k8s::cache::Cache;
 use crate::k8s::watches::{Caches, GuardedCluster};
-use crate::spec::SpecProblem;
 
 /// Why this cluster is not started, or why its clients cannot reach it, if the reason is another
 /// cluster's name.
-pub fn problem(caches: &Caches, cluster: &Cluster) -> Option<SpecProblem> {
+pub fn problem(caches: &Caches, cluster: &Cluster) -> Option<Problem> {
     let blocks = !has_served(cluster);
     let message = if blocks {
         name_conflict(&caches.clusters, cluster)
     } else {
         client_service_taken(&caches.services, cluster)
     };
-    let (condition, reason) = (condition::DEGRADED, reason::NAME_CLASH);
-    message.map(|message| SpecProblem { condition, reason, message, blocks })
+    message.map(|message| Problem::new(Reason::NameClash, message).blocking(blocks))
 }
 
 /// Whether this cluster is not started, since another one needs its names.

@@ -37,12 +37,10 @@ struct NodeInfo {
 }
 
 impl Nodes {
-    /// The nodes as the cache knows them.
     pub fn cached(caches: &Caches) -> Self {
         Self { cache: caches.nodes.clone(), known: caches.nodes.as_ref().map(|_| BTreeMap::new()) }
     }
 
-    /// These nodes and no others.
     pub fn of(nodes: &[impl Borrow<Node>]) -> Self {
         let known = |node: &Node| (node.name_any(), NodeInfo::of(node));
         Self { cache: None, known: Some(nodes.iter().map(|node| known(node.borrow())).collect()) }
@@ -71,7 +69,6 @@ impl Nodes {
         self.known.as_ref()?.get(name).cloned().or_else(cached)
     }
 
-    /// The state of one node.
     pub fn state(&self, name: &str) -> NodeState {
         match &self.known {
             None => NodeState::Unknown,
@@ -79,7 +76,14 @@ impl Nodes {
         }
     }
 
-    /// Whether a node is being shut down gracefully.
+    /// The state of this pod's node. The pod itself tells if the operator may not read nodes.
+    pub fn state_of_pod(&self, node: &str, pod: &Pod, now: Timestamp) -> NodeState {
+        match self.state(node) {
+            NodeState::Unknown => by_pod(pod, now),
+            known => known,
+        }
+    }
+
     pub fn is_ending(&self, name: &str) -> bool {
         self.get(name).is_some_and(|known| known.is_ending)
     }
@@ -98,7 +102,6 @@ impl NodeInfo {
     }
 }
 
-/// The members whose node is away or gone, as far as the cache knows.
 pub fn away(caches: &Caches, pods: &BTreeMap<u32, Arc<Pod>>) -> BTreeSet<u32> {
     let Some(nodes) = &caches.nodes else { return BTreeSet::new() };
     let is_away = |pod: &Pod| {
@@ -117,7 +120,6 @@ pub fn by_pod(pod: &Pod, now: Timestamp) -> NodeState {
     due.filter(|due| *due < now).map_or(NodeState::Unknown, NodeState::Away)
 }
 
-/// Reads a node's state from its conditions and taints.
 pub fn state(node: &Node) -> NodeState {
     let taints = node.spec.as_ref().and_then(|spec| spec.taints.as_ref());
     if taints.into_iter().flatten().any(|taint| taint.key == OUT_OF_SERVICE) {

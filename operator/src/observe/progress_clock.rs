@@ -10,6 +10,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::mem::{replace, take};
 
+use api::names::reason::Reason;
 use jiff::{SignedDuration, Timestamp};
 use planner::Mode;
 
@@ -29,11 +30,9 @@ pub enum Measure {
     Scheduled,
     /// The pods whose guard or etcd runs.
     Started,
-    /// The healthy voters.
     Voters,
     /// The healthy voters whose pod has these settings, and needs no other change.
     Updated {
-        /// The reference of the image.
         image: String,
         /// The hash of the pod template.
         template: Option<String>,
@@ -46,9 +45,7 @@ pub enum Measure {
     FewerPods,
     /// The stage of the restore, plus the backups that it has ruled out.
     Restore,
-    /// The stage of the hibernation.
     Hibernation,
-    /// The stage of the rollout.
     Rollout,
 }
 
@@ -59,7 +56,6 @@ pub enum Attempt {
     Deadline,
     /// A run of the container that restores a backup or copies a running etcd.
     Container {
-        /// The name of its pod.
         pod: String,
         /// How often it has run before.
         restarts: i32,
@@ -80,7 +76,7 @@ pub enum Attempt {
 }
 
 /// The reason of a cause, and whether it needs the user.
-pub type CauseKey = (String, bool);
+pub type CauseKey = (Reason, bool);
 
 /// How far a cluster is in one reconcile. The default stops the clock.
 #[derive(Debug, Default)]
@@ -93,7 +89,6 @@ pub struct Progress {
     pub attempts: HashMap<Attempt, Option<u64>>,
 }
 
-/// The clock of one cluster.
 #[derive(Default)]
 pub struct ProgressClock {
     has_resumed: bool,
@@ -119,12 +114,12 @@ struct AttemptRecord {
 }
 
 impl ProgressClock {
-    /// After a restart of the operator, keeps the clock run out if the status has `Stalled` with this reason and
+    /// After a restart of the operator, keeps the clock run out if the status is stalled with this reason and
     /// generation. Only the first call has an effect.
-    pub fn resume(&mut self, stalled: Option<(&str, Option<i64>)>) {
+    pub fn resume(&mut self, stalled: Option<(Reason, Option<i64>)>) {
         if !replace(&mut self.has_resumed, true) {
             self.episode = stalled.map(|(reason, generation)| Episode {
-                causes: [(reason.to_owned(), false)].into(),
+                causes: [(reason, false)].into(),
                 ..Episode::new(generation, Timestamp::UNIX_EPOCH)
             });
         }
@@ -194,7 +189,7 @@ impl Episode {
     /// Returns whether a cause has ended for the first time.
     fn note_causes(&mut self, causes: BTreeSet<CauseKey>) -> bool {
         let known = self.ended_causes.len();
-        self.ended_causes.extend(self.causes.difference(&causes).cloned());
+        self.ended_causes.extend(self.causes.difference(&causes).copied());
         self.causes = causes;
         self.ended_causes.len() > known
     }

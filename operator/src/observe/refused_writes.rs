@@ -1,11 +1,11 @@
 //! Since when writes to the objects of a cluster fail.
 
-use api::names::condition::{self, reason};
+use api::names::reason::{Need, Reason};
+use api::resources::status::Problem;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::error::Error;
-use crate::k8s::{is_namespace_ending, is_refused};
-use crate::spec::SpecProblem;
+use crate::k8s::{is_namespace_ending, is_refused, is_ruled_out};
 
 /// A failure that may pass by itself, such as a webhook that restarts, is reported after this time.
 const REPORTED_AFTER: SignedDuration = SignedDuration::from_secs(20);
@@ -16,13 +16,20 @@ pub struct RefusedWrites(Option<Timestamp>);
 
 impl RefusedWrites {
     /// Notes how the writes of a reconcile ended, and returns the problem if Kubernetes keeps refusing them.
-    pub fn note(&mut self, error: Option<&Error>, now: Timestamp) -> Option<SpecProblem> {
+    /// A rule's refusal needs the user, unless a restore in place may still go back by itself (`may_go_back`).
+    pub fn note(
+        &mut self,
+        error: Option<&Error>,
+        may_go_back: bool,
+        now: Timestamp,
+    ) -> Option<Problem> {
         let reason = match error {
-            Some(Error::Clash { .. }) => reason::NAME_CLASH,
+            Some(Error::Clash { .. }) => Reason::NameClash,
+            Some(Error::Pki(_)) => Reason::CertificateFailed,
             Some(error @ (Error::Kubernetes { .. } | Error::Timeout { .. }))
                 if !is_namespace_ending(error) =>
             {
-                reason::KUBERNETES_REFUSED
+                Reason::KubernetesRefused
             }
             _ => {
                 self.0 = None;
@@ -30,8 +37,13 @@ impl RefusedWrites {
             }
         };
         let has_lasted = now.duration_since(*self.0.get_or_insert(now)) >= REPORTED_AFTER;
-        let message = error.filter(|error| has_lasted || is_refused(error))?.message();
-        Some(SpecProblem { condition: condition::DEGRADED, reason, message, blocks: false })
+        let error = error.filter(|error| has_lasted || is_refused(error))?;
+        let problem = Problem::new(reason, error.message());
+        Some(if is_ruled_out(error) && !may_go_back {
+            problem.needing(Need::User)
+        } else {
+            problem
+        })
     }
 }
 
@@ -80,11 +92,14 @@ mod tests {
     fn a_refusal_is_reported_at_once_and_a_failure_when_it_lasts() {
         let (mut writes, start) = (RefusedWrites::default(), Timestamp::UNIX_EPOCH);
         let later = start + REPORTED_AFTER;
-        assert_eq!(writes.note(Some(&answer(422)), start).unwrap().reason, "KubernetesRefused");
-        assert_eq!(writes.note(None, start), None);
-        assert_eq!(writes.note(Some(&answer(500)), start), None);
-        assert!(writes.note(Some(&answer(500)), later).is_some());
-        assert_eq!(writes.note(Some(&Error::Conflict { what: "a write" }), later), None);
-        assert_eq!(writes.note(Some(&answer(500)), later), None, "the time starts again");
+        assert_eq!(
+            writes.note(Some(&answer(422)), false, start).unwrap().reason,
+            Reason::KubernetesRefused
+        );
+        assert_eq!(writes.note(None, false, start), None);
+        assert_eq!(writes.note(Some(&answer(500)), false, start), None);
+        assert!(writes.note(Some(&answer(500)), false, later).is_some());
+        assert_eq!(writes.note(Some(&Error::Conflict { what: "a write" }), false, later), None);
+        assert_eq!(writes.note(Some(&answer(500)), false, later), None, "the time starts again");
     }
 }

@@ -14,7 +14,6 @@ use crate::observe::nodes;
 /// The taints with which Karpenter and cluster-autoscaler drain a node, in place of a cordon.
 const DRAIN_TAINTS: [&str; 2] = ["karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler"];
 
-/// Whether the node accepts pods like this one.
 pub fn takes(node: &Node, pod: &Pod) -> bool {
     nodes::state(node) == NodeState::Ready
         && !is_cordoned(node)
@@ -22,7 +21,6 @@ pub fn takes(node: &Node, pod: &Pod) -> bool {
         && pod.spec.as_ref().is_some_and(|spec| is_wanted(node, spec))
 }
 
-/// Whether the node is cordoned, or an autoscaler drains it.
 pub fn is_cordoned(node: &Node) -> bool {
     let is_drain =
         |taint: &Taint| taint.effect == "NoSchedule" && DRAIN_TAINTS.contains(&taint.key.as_str());
@@ -30,7 +28,6 @@ pub fn is_cordoned(node: &Node) -> bool {
         || taints(node).any(is_drain)
 }
 
-/// Whether the node has a taint that keeps this pod off.
 pub fn repels(node: &Node, pod: &Pod) -> bool {
     let tolerations = pod.spec.as_ref().and_then(|spec| spec.tolerations.as_deref());
     taints(node).any(|taint| !is_tolerated(taint, tolerations.unwrap_or_default()))
@@ -40,7 +37,6 @@ fn taints(node: &Node) -> impl Iterator<Item = &Taint> {
     node.spec.iter().flat_map(|spec| spec.taints.iter().flatten())
 }
 
-/// Whether the selector selects this node.
 pub fn is_selected(node: &Node, selector: &NodeSelector) -> bool {
     selector.node_selector_terms.iter().any(|term| matches(node, term))
 }

@@ -16,31 +16,24 @@ use planner::{MemberPod, Members, NodeState, Observed, PodState, TlsMode};
 
 use crate::certificates::cache::Certificates;
 use crate::observe::etcd::{EtcdState, host_port};
-use crate::observe::failed_restore;
 use crate::observe::old_cluster::copy_source::CopySource;
-use crate::observe::pods;
 use crate::observe::pods::containers;
 use crate::observe::pods::volumes::{
     MemberVolumes, asks_for_another_size, is_unscheduled, needs_remount,
 };
+use crate::observe::{failed_restore, pods};
 use crate::resources::no_proxy;
 use crate::resources::pod::template;
 use crate::spec::Effective;
 use crate::spec::pod_template::template_hash;
 
-/// The state of one cluster, as one reconcile has read it.
 pub struct ClusterState {
-    /// The `Cluster` object.
     pub cluster: Arc<Cluster>,
-    /// The cluster's name, from which its members' names are made.
     pub name: ClusterName,
-    /// The pods that the cluster owns, by member number.
     pub pods: BTreeMap<u32, Arc<Pod>>,
-    /// The members' `PersistentVolumeClaims`, by member number.
     pub claims: MemberVolumes,
     /// The pods that pull an image, by the number of the member whose node they are on.
     pub image_pulls: BTreeMap<u32, Arc<Pod>>,
-    /// What etcd reported.
     pub etcd: EtcdState,
     /// The running etcd that a new cluster copies, or what does not fit. None if it copies none.
     pub copied: Option<Result<Box<CopySource>, String>>,
@@ -48,7 +41,6 @@ pub struct ClusterState {
     pub observed: Observed,
     /// The `EtcdRestore` that concerns the cluster now.
     pub restore_request: Option<Arc<EtcdRestore>>,
-    /// How members are reached, and what is wrong with the certificates.
     pub certificates: Arc<Certificates>,
 }
 
@@ -90,7 +82,6 @@ impl ClusterState {
         Some((etcd::Endpoint { url, server_name }, access.tls.as_ref()))
     }
 
-    /// Whether a member refuses the operator's user, or asks for one.
     pub fn refuses_operator(&self) -> bool {
         self.observed.pods.values().any(|pod| matches!(pod.state, PodState::AuthRequired { .. }))
     }

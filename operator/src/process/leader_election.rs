@@ -11,9 +11,10 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::time::Duration;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use api::names::annotations::LAST_REPORT;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -26,10 +27,10 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::clock;
+use crate::controllers::progress::Progress;
 use crate::error::Error;
-use crate::k8s::is_not_found;
 use crate::k8s::lease::{DURATION, LeaseState, NAME};
-use crate::k8s::with_timeout;
+use crate::k8s::{is_not_found, with_timeout};
 use crate::process::config::Config;
 
 /// How often the Lease is renewed.
@@ -52,6 +53,8 @@ pub struct LeaderElection {
     seen: LeaseState,
     /// Start of the last successful renewal.
     renewed: Instant,
+    /// That of the controllers, which begin once this replica has won.
+    pub progress: Arc<Progress>,
 }
 
 impl LeaderElection {
@@ -67,7 +70,15 @@ impl LeaderElection {
         let changes = changes.filter_map(|lease| std::future::ready(lease.ok())).boxed();
         let seen = LeaseState::now(lease.as_ref(), None);
         let (replica, renewed) = (config.pod_name.clone(), Instant::now());
-        Ok(Self { leases, replica, changes, lease, seen, renewed })
+        Ok(Self {
+            leases,
+            replica,
+            changes,
+            lease,
+            seen,
+            renewed,
+            progress: Arc::new(Progress::new()),
+        })
     }
 
     /// Returns once this replica holds the Lease.
@@ -91,7 +102,13 @@ impl LeaderElection {
     /// once.
     pub async fn lost(&mut self) -> Result<()> {
         let mut next = self.renewed + RENEWAL;
+        self.progress.reconciled();
         loop {
+            // This thread would otherwise renew the Lease even if those of the controllers are blocked.
+            ensure!(
+                !self.progress.is_stuck(),
+                "no reconcile has finished for 3 minutes; the process exits so that Kubernetes restarts it"
+            );
             let end = self.renewed + RENEW_TIMEOUT;
             tokio::select! {
                 biased;
@@ -205,8 +222,10 @@ impl LeaderElection {
             return with_timeout(what, self.leases.create(&params, &lease)).await;
         };
         let (uid, version) = (&there.metadata.uid, &there.metadata.resource_version);
+        let reported: BTreeMap<_, _> =
+            self.progress.last_report().map(|it| (LAST_REPORT, it)).into_iter().collect();
         let patch = Patch::Merge(json!({
-            "metadata": {"uid": uid, "resourceVersion": version},
+            "metadata": {"uid": uid, "resourceVersion": version, "annotations": reported},
             "spec": {
                 "holderIdentity": record.holder_identity,
                 "leaseDurationSeconds": record.lease_duration_seconds,

@@ -9,6 +9,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::controllers::progress::Progress;
 use crate::k8s::requests::Urgency;
 use crate::process::config::Config;
 use crate::process::leader_election::LeaderElection;
@@ -17,6 +18,8 @@ use crate::process::leader_election::LeaderElection;
 pub struct LeaseKeeper {
     thread: Handle,
     election: Arc<Mutex<LeaderElection>>,
+    /// See [`LeaderElection::progress`].
+    pub progress: Arc<Progress>,
 }
 
 impl LeaseKeeper {
@@ -31,8 +34,12 @@ impl LeaseKeeper {
         std::thread::Builder::new().name("lease".into()).spawn(drive)?;
         let entering =
             Box::pin(async move { LeaderElection::enter(&client.await?, &config).await });
-        let election = Arc::new(Mutex::new(on(&thread, entering).await??));
-        Ok(Self { thread, election })
+        let election = on(&thread, entering).await??;
+        Ok(Self {
+            thread,
+            progress: Arc::clone(&election.progress),
+            election: Arc::new(Mutex::new(election)),
+        })
     }
 
     /// See [`LeaderElection::won`].

@@ -37,8 +37,7 @@ use crate::controllers::memory::Memories;
 use crate::controllers::other_operator::OtherOperators;
 use crate::controllers::progress::Progress;
 use crate::controllers::slots::Slots;
-use crate::controllers::waiting_pods;
-use crate::controllers::{backup, etcd_restore, instance_label, pod_shutdown};
+use crate::controllers::{backup, etcd_restore, instance_label, pod_shutdown, waiting_pods};
 use crate::k8s::events::EventRecorder;
 use crate::k8s::watches::Caches;
 use crate::metrics::Metrics;
@@ -111,7 +110,16 @@ async fn serve(
         Some(Ok(())) => {
             tracing::info!(replica = config.pod_name, "holding the lease");
             metrics.leads(true);
-            Box::pin(lead(client.clone(), config, metrics, ready, election.lost(), stop)).await
+            Box::pin(lead(
+                client.clone(),
+                config,
+                metrics,
+                ready,
+                &election.progress,
+                election.lost(),
+                stop,
+            ))
+            .await
         }
     }
 }
@@ -122,6 +130,7 @@ async fn lead(
     config: &Config,
     metrics: Metrics,
     ready: &Readiness,
+    progress: &Arc<Progress>,
     lost: impl Future<Output = anyhow::Result<()>>,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
@@ -146,7 +155,8 @@ async fn lead(
         metrics,
         memories: Memories::default(),
         waiting: waiting_pods::WaitingPods::default(),
-        progress: Progress::new(),
+        progress: Arc::clone(progress),
+        lease: format!("{}/{}", config.lease_namespace, crate::k8s::lease::NAME),
         slots: Slots::default(),
         other_operators: OtherOperators::new(config.namespace.as_deref(), &config.lease_namespace),
     });
@@ -196,9 +206,7 @@ async fn lead(
         never = pod_shutdown::run(&watched) => match never {},
         never = count_clusters(&watched) => match never {},
         () = stop.cancelled() => Ok(()),
-        () = watched.progress.until_stuck(|| caches.hold_clusters()) => {
-            bail!("no reconcile has finished for 3 minutes; the process exits so that Kubernetes restarts it");
-        }
+        never = progress.idle(|| !filled.is_cancelled() || caches.hold_clusters()) => match never {},
         lost = lost => {
             lost?;
             // Another replica may lead already, so this one ends at once.

@@ -52,16 +52,16 @@ async fn led(answer: Answer) -> anyhow::Result<()> {
     let (config, ready) = (config.unwrap(), Readiness::default());
     let metrics = Metrics::register(telemetry::Metrics::new("etcd_operator", "0").registry());
     let (mut election, _lease) = tests::of_a_leader().await;
-    let stop = CancellationToken::new();
+    let (stop, progress) = (CancellationToken::new(), Arc::clone(&election.progress));
     tokio::select! {
-        ended = lead(client, &config, metrics, &ready, Box::pin(election.lost()), &stop) => ended,
+        ended = lead(client, &config, metrics, &ready, &progress, Box::pin(election.lost()), &stop) => ended,
         () = answers => panic!("the client was dropped"),
     }
 }
 
 /// Otherwise it would renew the Lease for ever, and no other replica could take over.
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_finishes_no_reconcile_ends_although_it_renews_its_lease() {
+async fn a_leader_that_finishes_no_reconcile_stops_renewing_its_lease_and_ends() {
     // The API server never lists pods, so the operator cannot decide anything.
     let began = Instant::now();
     let ended = led(|path| match path {

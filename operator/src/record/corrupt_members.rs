@@ -13,7 +13,6 @@ const KEPT: usize = 8;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CorruptMember {
-    /// Which one.
     #[serde(flatten)]
     pub member: NamedMember,
     /// Whether a backup was stored after its removal.

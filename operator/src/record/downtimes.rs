@@ -14,10 +14,8 @@ use planner::{Clock, Stage};
 const SECONDS: i64 = 10;
 const PARTS: i64 = 20;
 
-/// The recorded downtimes.
 pub fn read(cluster: &Cluster) -> &[Downtime] {
-    let records = cluster.status.as_ref().and_then(|status| status.records.as_ref());
-    records.map_or(&[], |records| &records.downtimes)
+    crate::record::records(cluster).map_or(&[], |records| &records.downtimes)
 }
 
 /// The clock as it was recorded, and the members that a drain has stopped.

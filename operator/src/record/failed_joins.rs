@@ -14,7 +14,6 @@ pub fn read(cluster: &Cluster) -> &[FailedJoin] {
     status.and_then(|it| it.records.as_ref()).map_or(&[], |records| &records.failed_joins)
 }
 
-/// The numbers of those members.
 pub fn numbers(cluster: &Cluster, name: &ClusterName) -> BTreeSet<u32> {
     read(cluster).iter().filter_map(|failed| name.number(&failed.member)).collect()
 }

@@ -6,7 +6,6 @@ use planner::Hibernation;
 
 use crate::record::restore::{backup, pinned, whole_seconds};
 
-/// Reads a hibernation back.
 pub fn read(status: &HibernationStatus) -> Hibernation {
     Hibernation {
         began: status.began.0,
@@ -17,7 +16,6 @@ pub fn read(status: &HibernationStatus) -> Hibernation {
     }
 }
 
-/// Writes a hibernation down.
 pub fn write(record: &Hibernation) -> HibernationStatus {
     HibernationStatus {
         began: Time(whole_seconds(record.began)),

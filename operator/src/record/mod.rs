@@ -8,3 +8,10 @@ pub mod last_good_pods;
 pub mod replacements;
 pub mod restore;
 pub mod rollout;
+
+use api::resources::Cluster;
+use api::resources::status::Records;
+
+pub fn records(cluster: &Cluster) -> Option<&Records> {
+    cluster.status.as_ref()?.records.as_ref()
+}

@@ -1,12 +1,10 @@
 //! `status.records.replacements`, by which the operator reports members that keep failing.
 
-use api::names::condition::{FREQUENT_REPLACEMENTS, reason};
+use api::names::reason::Reason;
 use api::resources::Cluster;
-use api::resources::status::{ClusterStatus, Replacement};
+use api::resources::status::{ClusterStatus, Problem, Replacement};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-
-use crate::spec::SpecProblem;
 
 /// This many replacements within [`PERIOD`] need attention. Earlier ones are not kept.
 const TOO_MANY: usize = 3;
@@ -23,8 +21,7 @@ pub fn add(status: &mut ClusterStatus, member: String, node: Option<String>, now
     }
 }
 
-/// The problem, if members were replaced too often.
-pub fn problem(cluster: &Cluster, now: Timestamp) -> Option<SpecProblem> {
+pub fn problem(cluster: &Cluster, now: Timestamp) -> Option<Problem> {
     let all = &cluster.status.as_ref()?.records.as_ref()?.replacements;
     let is_recent = |replaced: &&Replacement| {
         replaced.time.as_ref().is_some_and(|time| now.duration_since(time.0) < PERIOD)
@@ -35,15 +32,10 @@ pub fn problem(cluster: &Cluster, now: Timestamp) -> Option<SpecProblem> {
     };
     let recent: Vec<String> = all.iter().filter(is_recent).map(describe).collect();
     let last = all.last()?.cause.as_deref().unwrap_or("its pod or its data was lost");
-    (recent.len() >= TOO_MANY).then(|| SpecProblem {
-        condition: FREQUENT_REPLACEMENTS,
-        reason: reason::MEMBERS_KEEP_FAILING,
-        message: format!(
+    (recent.len() >= TOO_MANY).then(|| Problem::new(Reason::MembersKeepFailing, format!(
             "members keep failing: {} were replaced within a day (the last one: {last}); follow docs/runbook.md#etcdmemberskeepfailing",
             planner::list(&recent)
-        ),
-        blocks: false,
-    })
+        )))
 }
 
 #[cfg(test)]

@@ -34,7 +34,6 @@ pub fn read(status: &RestoreStatus, recoveries: u32, name: &ClusterName) -> Opti
     })
 }
 
-/// Writes a restore down.
 pub fn write(record: &Restore, name: &ClusterName, raised_by: Option<i64>) -> RestoreStatus {
     let signed = |number: u32| i32::try_from(number).unwrap_or(i32::MAX);
     let base = RestoreStatus {
@@ -64,7 +63,6 @@ pub fn write(record: &Restore, name: &ClusterName, raised_by: Option<i64>) -> Re
     }
 }
 
-/// Why data is restored, in the status's form.
 pub fn cause(cause: planner::RestoreCause) -> RestoreCause {
     match cause {
         planner::RestoreCause::Manual => RestoreCause::Manual,
@@ -98,15 +96,12 @@ pub fn pinned(backup: &BackupRef) -> PinnedBackup {
     }
 }
 
-/// The prefix of an unmanaged member's name in the status.
 const UNMANAGED: &str = "foreign-";
 
-/// The name of an unmanaged member in the status.
 pub fn unmanaged_name(id: u64) -> String {
     format!("{UNMANAGED}{}", etcd::MemberId(id))
 }
 
-/// The member ID in such a name.
 pub fn unmanaged_id(row: &str) -> Option<u64> {
     number(row.strip_prefix(UNMANAGED)?)
 }

@@ -25,7 +25,6 @@ pub fn read(status: &UpgradeStatus, name: &ClusterName) -> Option<Rollout> {
     })
 }
 
-/// Writes an upgrade down.
 pub fn write(record: &Rollout, name: &ClusterName) -> UpgradeStatus {
     UpgradeStatus {
         from: written(&record.from),

@@ -20,7 +20,6 @@ pub const ANY_PEER_BEFORE_3_7: &str = "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VE
 /// The same variable from 3.6 on.
 const ANY_PEER: &str = "ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION";
 
-/// etcd's flags.
 pub fn etcd_args(cluster: &Effective) -> Vec<String> {
     let mut args = Vec::new();
     if let Some(server) = &cluster.tls.server {
@@ -60,7 +59,6 @@ fn flags(prefix: &str, folder: &str, secret: &TlsSecret) -> Vec<String> {
     args
 }
 
-/// Arguments of the init container `guard` for its requests to other members.
 pub fn guard_args(cluster: &Effective) -> Vec<String> {
     let Some(peer) = &cluster.tls.peer else { return Vec::new() };
     let [certificate, key] = if peer.has_client_pair {
@@ -72,7 +70,6 @@ pub fn guard_args(cluster: &Effective) -> Vec<String> {
     vec![file("cacert", STANDARD_KEYS.ca_bundle), file("cert", certificate), file("key", key)]
 }
 
-/// etcd's volume mounts for certificates.
 pub fn etcd_mounts(cluster: &Effective) -> Vec<VolumeMount> {
     let server = cluster.tls.server.iter().map(|_| mount(SERVER_VOLUME, SERVER_MOUNT, true));
     server.chain(guard_mounts(cluster)).collect()
@@ -83,7 +80,6 @@ pub fn guard_mounts(cluster: &Effective) -> Vec<VolumeMount> {
     cluster.tls.peer.iter().map(|_| mount(PEER_VOLUME, PEER_MOUNT, true)).collect()
 }
 
-/// The volumes with certificates.
 pub fn volumes(cluster: &Effective) -> Vec<Volume> {
     let of = |name: &str, secret: &Option<TlsSecret>| {
         secret.as_ref().map(|secret| Volume {
@@ -102,7 +98,6 @@ pub fn volumes(cluster: &Effective) -> Vec<Volume> {
     [of(SERVER_VOLUME, &tls.server), of(PEER_VOLUME, &tls.peer)].into_iter().flatten().collect()
 }
 
-/// The keys of a Secret with the names of their files.
 pub fn items(secret: &TlsSecret) -> Vec<KeyToPath> {
     let item = |(key, path): (&str, &str)| KeyToPath {
         key: key.to_owned(),

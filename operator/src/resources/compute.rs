@@ -39,7 +39,6 @@ pub const LOGGING_SIDECAR: ComputeResources =
     ComputeResources { requests: ["100m", "64Mi"], limits: Some(["1", "256Mi"]) };
 
 impl ComputeResources {
-    /// The request for CPU.
     pub const fn cpu(self) -> &'static str {
         let [cpu, _] = self.requests;
         cpu

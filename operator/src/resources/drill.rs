@@ -30,17 +30,13 @@ const COMPRESSION: u64 = 4;
 /// The memory that etcd needs in addition to its database, as docs/pods.md advises for members.
 const BASE_MEMORY: u64 = 512 << 20;
 
-/// One drill.
 pub struct DrillRun<'a> {
-    /// The store to restore from.
     pub store: &'a str,
     /// The value of the cluster's annotation.
     pub request: Option<&'a str>,
-    /// The image with `etcd-restore-init`.
     pub init_image: &'a str,
 }
 
-/// Builds the pod.
 pub fn pod(cluster: &Effective, backup: &ValidatedBackup, run: &DrillRun<'_>) -> Pod {
     let (name, policy) = (&cluster.name.name, &cluster.pod);
     let mut meta = metadata(cluster, objects::drill(name));

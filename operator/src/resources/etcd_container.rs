@@ -47,7 +47,6 @@ pub fn data_owner(cluster: &Effective, number: u32) -> String {
         .to_string()
 }
 
-/// etcd itself.
 pub fn etcd(cluster: &Effective, number: u32, start: &MemberStart) -> Container {
     Container {
         name: ETCD_CONTAINER.into(),

@@ -2,7 +2,6 @@
 
 use crate::resources::placement::NodeLimits;
 
-/// How a member starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberStart {
     /// As the first member of a new cluster.
@@ -24,10 +23,8 @@ pub enum MemberStart {
     },
 }
 
-/// Where the data of a first member comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoreOrigin {
-    /// The backup's ID.
     pub backup: String,
     /// SHA-256 of its manifest.
     pub manifest_digest: String,
@@ -45,6 +42,5 @@ pub struct RestoreOrigin {
     pub up_to: Option<i64>,
     /// Whether the data is restored also if it had passwords and the backup has none.
     pub without_passwords: bool,
-    /// Whether the keys with leases are left out.
     pub skips_leased: bool,
 }

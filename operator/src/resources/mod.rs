@@ -40,7 +40,6 @@ pub fn program(name: &str) -> Vec<String> {
     vec![format!("/usr/local/bin/{name}")]
 }
 
-/// Metadata of an object that the cluster owns.
 pub fn metadata(cluster: &Spec, name: String) -> ObjectMeta {
     ObjectMeta {
         name: Some(name),

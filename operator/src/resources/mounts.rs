@@ -20,7 +20,6 @@ pub(crate) fn container_security() -> SecurityContext {
     }
 }
 
-/// The volume with the member's data.
 pub const DATA_VOLUME: &str = "etcd-data";
 
 pub(crate) const DATA_MOUNT: &str = "/var/etcd";

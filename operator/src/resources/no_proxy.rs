@@ -10,7 +10,6 @@ use crate::resources::pre_stop;
 
 const COMMAND: &str = "without-proxy";
 
-/// Whether the etcd in this pod may see a proxy's variables.
 pub fn is_needed(pod: &Pod) -> bool {
     let has_proxy = |etcd: &Container| {
         etcd.env.iter().flatten().any(|it| it.name.to_lowercase().ends_with("_proxy"))

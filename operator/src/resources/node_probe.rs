@@ -11,7 +11,6 @@ use crate::spec::Spec;
 /// The label that no node has.
 const NO_NODE: (&str, &str) = ("etcd.coreos.com/node-probe", "never-runs");
 
-/// Builds it for the node on which this member ran.
 pub fn probe_pod(cluster: &Spec, number: u32, node: &str) -> Pod {
     let member = cluster.name.member(number);
     let mut meta = metadata(cluster, objects::node_probe_prefix(&member));

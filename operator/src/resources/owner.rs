@@ -18,7 +18,6 @@ pub fn is_garbage(meta: &ObjectMeta, cluster: &Spec) -> bool {
     meta.deletion_timestamp.is_some() || meta.owner_references.iter().flatten().any(is_earlier)
 }
 
-/// The metadata that makes this cluster the owner of an object.
 pub fn owned_by(cluster: &Spec) -> Value {
     let owners = metadata(cluster, String::new()).owner_references;
     json!({"labels": {labels::CLUSTER_UID: cluster.uid}, "ownerReferences": owners})

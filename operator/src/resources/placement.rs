@@ -17,7 +17,6 @@ use crate::spec::Effective;
 
 /// The node label that stands for one machine.
 pub const HOSTNAME_TOPOLOGY: &str = "kubernetes.io/hostname";
-/// The node label that stands for a zone.
 pub const ZONE_TOPOLOGY: &str = "topology.kubernetes.io/zone";
 /// The architectures of the operator's image, as in the node label `kubernetes.io/arch`.
 const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
@@ -35,9 +34,7 @@ const OTHER_COMPONENTS: [&str; 6] = [
 /// Nodes from which one new member is kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeLimits {
-    /// It must not run on these nodes.
     pub excluded_nodes: Vec<String>,
-    /// Nor in these zones.
     pub excluded_zones: Vec<String>,
     /// It prefers other nodes than these.
     pub avoided_nodes: Vec<String>,
@@ -48,11 +45,9 @@ pub struct NodeLimits {
 /// What distinguishes the placement of one member from that of the others.
 #[derive(Default)]
 pub struct Placement {
-    /// The member's number.
     pub number: u32,
     /// The member that it replaces.
     pub leaving: Option<u32>,
-    /// The nodes from which it is kept.
     pub limits: NodeLimits,
 }
 
@@ -129,7 +124,6 @@ pub fn past_dropped_rules<'a>(mut pod: Pod, mut running: impl Iterator<Item = &'
     pod
 }
 
-/// The pod's required anti-affinity.
 pub fn required_rules(pod: &Pod) -> Option<&[PodAffinityTerm]> {
     let rules = pod.spec.as_ref()?.affinity.as_ref()?.pod_anti_affinity.as_ref()?;
     rules.required_during_scheduling_ignored_during_execution.as_deref()

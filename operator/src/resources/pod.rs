@@ -28,7 +28,6 @@ use crate::spec::modes::tls_annotation;
 use crate::spec::pod_template::{hash, template_hash};
 use crate::spec::tls::TlsSettings;
 
-/// Builds the pod of one member.
 pub fn member_pod(cluster: &Effective, number: u32, start: &MemberStart, init_image: &str) -> Pod {
     let member = cluster.name.member(number);
     // No Service leads to a restored first member before the restore is finished.

@@ -36,7 +36,6 @@ pub fn common_spec(policy: &PodPolicy) -> PodSpec {
     }
 }
 
-/// The settings of a member's pod.
 pub fn pod_spec(cluster: &Effective, placement: &Placement) -> PodSpec {
     let policy = &cluster.pod;
     let selector = &policy.node_selector;
@@ -116,7 +115,6 @@ pub fn without_time_limits(cluster: &Effective, pod: &Pod) -> Option<Vec<Tolerat
     Some(all)
 }
 
-/// The user's environment variables for etcd.
 pub fn etcd_env(policy: &PodPolicy) -> impl Iterator<Item = EnvVar> {
     policy.etcd_env.iter().cloned().map(EnvVar::from)
 }

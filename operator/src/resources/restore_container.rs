@@ -40,7 +40,6 @@ pub fn spec_version(cluster: &Effective) -> String {
     format!("{}{held}", cluster.generation)
 }
 
-/// The mounts of a container that restores.
 pub fn mounts(has_key: bool) -> Vec<VolumeMount> {
     let key = has_key.then(|| mount(KEY_VOLUME, KEY_MOUNT, true));
     [mount(DATA_VOLUME, DATA_MOUNT, false), mount(TLS_VOLUME, TLS_MOUNT, true)]
@@ -49,14 +48,12 @@ pub fn mounts(has_key: bool) -> Vec<VolumeMount> {
         .collect()
 }
 
-/// The flags of a container that restores.
 pub fn common_args(cluster: &Effective, has_key: bool) -> impl Iterator<Item = String> + use<> {
     let key = has_key.then(|| format!("--key-file={KEY_MOUNT}/{}", api::names::objects::KEY_FILE));
     let etcdutl = cluster.restores_with_etcdutl.then(|| "--etcdutl=etcdutl".to_owned());
     std::iter::once(format!("--tls-dir={TLS_MOUNT}")).chain(key).chain(etcdutl)
 }
 
-/// The variables of a container that restores.
 pub fn env(cluster: &Effective) -> Vec<EnvVar> {
     let ours = [
         ("SSL_CERT_FILE", format!("{}/ca-certificates.crt", pre_stop::FOLDER)),

@@ -17,12 +17,10 @@ pub fn etcd_arg(cluster: &Effective) -> Option<String> {
     Some(format!("--auth-token=jwt,priv-key={FOLDER}/{FILE},sign-method={method}{ttl}"))
 }
 
-/// etcd's volume mount.
 pub fn etcd_mount(cluster: &Effective) -> Option<VolumeMount> {
     cluster.etcd.jwt.as_ref().map(|_| mount(VOLUME, FOLDER, true))
 }
 
-/// The volume with the key.
 pub fn volume(cluster: &Effective) -> Option<Volume> {
     let jwt = cluster.etcd.jwt.as_ref()?;
     let item = KeyToPath { key: jwt.key().to_owned(), path: FILE.into(), mode: None };

@@ -13,7 +13,6 @@ use crate::resources::metadata;
 use crate::spec::modes::{RequestedVolume, tls_annotation};
 use crate::spec::{Effective, VolumeSettings};
 
-/// Builds the `PersistentVolumeClaim` of the member with this number.
 pub fn member_claim(
     cluster: &Effective,
     storage: &VolumeSettings,

@@ -23,7 +23,6 @@ const OTHER_DATA_INTERVAL: SignedDuration = SignedDuration::from_mins(2);
 /// How long that search may fail before its last answer ends. It is retried meanwhile.
 const FAILURE_GRACE: SignedDuration = SignedDuration::from_secs(90);
 
-/// An answer of the sidecar, or why there is none.
 pub type Answer<T = Comparison> = Result<T, String>;
 
 /// The last calls for one cluster.

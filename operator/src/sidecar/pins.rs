@@ -26,22 +26,18 @@ struct Pin {
 }
 
 impl BackupPin {
-    /// Whether the backup must be pinned again.
     pub fn is_due(&self, id: &str, now: Timestamp) -> bool {
         self.get(id).is_none_or(|pin| now >= pin.due)
     }
 
-    /// The ID of the backup before this one, if it is known.
     pub fn before(&self, id: &str) -> Option<String> {
         self.get(id)?.before.clone()
     }
 
-    /// Remembers that the backup is pinned, and the ID of the backup before it.
     pub fn pinned(&mut self, id: &str, before: Option<String>, now: Timestamp) {
         self.0 = Some(Pin { id: id.into(), due: after(now, AGAIN), before });
     }
 
-    /// Remembers that the backup could not be pinned.
     pub fn failed(&mut self, id: &str, now: Timestamp) {
         let before = self.before(id);
         self.0 = Some(Pin { id: id.into(), due: after(now, AGAIN_AFTER_FAILURE), before });
@@ -85,7 +81,6 @@ fn sha256(bytes: &[u8]) -> String {
     format!("{high:032x}{low:032x}")
 }
 
-/// The name of the cluster in the location of a backup.
 pub fn cluster_in(location: &str) -> Option<&str> {
     location.rsplit_once("/snapshots/")?.0.rsplit('/').nth(1)
 }

@@ -6,7 +6,6 @@ use crate::error::Error;
 use crate::sidecar::watch::SidecarReport;
 use crate::spec::backup::ValidatedBackup;
 
-/// The state of a cluster's backups.
 pub struct BackupState {
     /// What the spec says.
     pub wanted: DesiredBackup,
@@ -14,13 +13,11 @@ pub struct BackupState {
     pub seen: SidecarReport,
     /// Whether that report is from a sidecar with the settings of the present spec.
     pub follows_spec: bool,
-    /// The first error.
     pub error: Option<Error>,
     /// What the sidecar or its volume lacks, and what was lost with an earlier volume.
     pub shortage: Option<String>,
     /// Whether `Backup` objects exist whose backups were lost with their volume.
     pub volume_lost: bool,
-    /// Why Kubernetes creates no pod for the sidecar, in its words.
     pub refusal: Option<String>,
     /// Why a dead node or an unreachable volume keeps the sidecar from answering, and the way out.
     pub stranded: Option<String>,
@@ -37,13 +34,9 @@ impl BackupState {
     }
 }
 
-/// What the spec says of backups.
 #[derive(Debug)]
 pub enum DesiredBackup {
-    /// No policy.
     Nothing,
-    /// An invalid policy, and what to write instead.
     Invalid(String),
-    /// A valid policy.
     Valid(Box<ValidatedBackup>),
 }

@@ -30,7 +30,6 @@ use crate::k8s::watches::GuardedCluster;
 use crate::pace::Pace;
 use crate::sidecar::client::SidecarClient;
 
-/// Names a cluster.
 pub type ClusterKey = ObjectRef<GuardedCluster>;
 
 /// How many triggers may wait. More are dropped, since each cluster is reconciled regularly in any case.
@@ -42,7 +41,6 @@ const ROUTING_DELAY: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 1
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 
-/// What a sidecar reported last.
 #[derive(Clone, Debug, Default)]
 pub struct SidecarReport {
     /// Its status; `None` before the first answer.
@@ -51,22 +49,18 @@ pub struct SidecarReport {
     pub backups: Option<Arc<BackupList>>,
     /// Why the backups could not be listed since they may have changed.
     pub unlisted: Option<String>,
-    /// Since when the sidecar cannot be reached, and why.
     pub unreachable: Option<Unreachable>,
     /// The hash of the configuration of the sidecar that has answered, if that is certain.
     pub config: Option<String>,
 }
 
-/// A sidecar that cannot be reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unreachable {
     /// The time of the first failure.
     pub since: Timestamp,
-    /// The last error.
     pub why: String,
 }
 
-/// What is known of a sidecar's pods.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SidecarPods {
     /// Whether one of them is ready.
@@ -86,20 +80,17 @@ struct SidecarWatch {
     _task: AbortOnDropHandle<()>,
 }
 
-/// The watches of all clusters, by UID.
 pub struct SidecarWatches {
     triggers: mpsc::Sender<ClusterKey>,
     watches: Mutex<HashMap<String, SidecarWatch>>,
 }
 
 impl SidecarWatches {
-    /// No watches yet, and the receiver of their triggers.
     pub fn new() -> (Self, mpsc::Receiver<ClusterKey>) {
         let (triggers, receiver) = mpsc::channel(TRIGGERS);
         (Self { triggers, watches: Mutex::default() }, receiver)
     }
 
-    /// Watches the sidecar of a cluster with this client, and returns the last report.
     pub fn watch(
         &self,
         key: &ClusterKey,
@@ -160,7 +151,6 @@ impl SidecarWatches {
             })
     }
 
-    /// Triggers a reconcile of a cluster.
     pub fn trigger(&self, key: &ClusterKey) {
         trigger(&self.triggers, key);
     }
@@ -171,7 +161,6 @@ impl SidecarWatches {
         watches.retain(|uid, _| is_there(uid));
     }
 
-    /// Ends the watch of one cluster.
     pub fn end(&self, uid: &str) {
         self.retain(|other| other != uid);
     }

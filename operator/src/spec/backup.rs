@@ -21,37 +21,27 @@ pub struct ValidatedBackup {
     pub policy: BackupPolicy,
     /// The store's URL.
     pub store: String,
-    /// Where the store's credentials are.
     pub credentials: Credentials,
-    /// Where the certificates of the store's CA are, if the store has its own.
     pub ca: Option<CaSource>,
     /// The keys of the Secrets with credentials and certificates. Empty until they were read.
     pub access: StoreAccess,
-    /// The volume, if backups are stored on one.
     pub volume: Option<BackupVolume>,
-    /// The key file, if backups are encrypted.
     pub key: Option<KeySecret>,
-    /// The copy, if there is one.
     pub copy: Option<CopyStore>,
 }
 
 /// A Secret with the key file of encrypted backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeySecret {
-    /// Its name.
     pub name: String,
-    /// Whether the operator creates it if it is missing.
     pub is_generated: bool,
 }
 
 /// The store to which backups are copied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CopyStore {
-    /// Its URL.
     pub store: String,
-    /// Where its credentials are.
     pub credentials: Credentials,
-    /// Where its CA certificates are, if it has its own CA.
     pub ca: Option<CaSource>,
 }
 
@@ -63,33 +53,24 @@ impl ValidatedBackup {
     }
 }
 
-/// Where the store's credentials are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credentials {
     /// There are none: the store is a volume, or the pod uses its own identity.
     None,
     /// In a Secret of the user, in the cluster's namespace.
-    Own {
-        /// Its name.
-        secret: String,
-        /// The kind of credentials.
-        form: CredentialsFormat,
-    },
+    Own { secret: String, form: CredentialsFormat },
     /// In the Secret and the `ConfigMap` from the operator's flags. The operator copies them.
     Operators(DefaultBucket),
 }
 
-/// The volume for backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupVolume {
-    /// Its size in MiB.
     pub mebibytes: i64,
     /// Its storage class; `None` for the default class.
     pub class: Option<String>,
 }
 
 impl BackupVolume {
-    /// Its size.
     pub fn bytes(&self) -> u128 {
         u128::try_from(self.mebibytes).unwrap_or_default() << 20
     }
@@ -115,7 +96,6 @@ pub fn validate(
     }))
 }
 
-/// The Secret with the key file of the cluster's own backups, if they are encrypted.
 pub fn key_secret(cluster: &Cluster) -> Option<KeySecret> {
     let own = cluster.spec.backup.as_ref()?.encryption.as_ref()?.key_secret.clone();
     let is_generated = own.is_none();

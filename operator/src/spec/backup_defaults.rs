@@ -2,7 +2,6 @@
 
 use crate::spec::store_proxy::StoreProxy;
 
-/// Defaults for the backups of all clusters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupDefaults {
     /// The operator's namespace, with its CA and the Secrets that its flags name.
@@ -15,14 +14,12 @@ pub struct BackupDefaults {
     pub volumes: VolumeProvisioner,
     /// The time over which the scheduled backups of all clusters are spread.
     pub spread: Option<jiff::SignedDuration>,
-    /// The proxy for buckets.
     pub proxy: Option<StoreProxy>,
 }
 
 /// The bucket from the operator's flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DefaultBucket {
-    /// Its name.
     pub name: String,
     /// Secret in the operator's namespace with an AWS credentials file under `credentials`.
     pub secret: String,

@@ -10,7 +10,6 @@ use schedule::Cron;
 /// When a cluster's drills run, and what they must show.
 #[derive(Clone, Debug)]
 pub struct Drills {
-    /// The scheduled times.
     pub schedule: Cron,
     /// The longest acceptable restore time.
     pub rto: Option<SignedDuration>,
@@ -20,7 +19,6 @@ pub struct Drills {
     pub request: Option<String>,
 }
 
-/// `None` without drills.
 pub fn validate(cluster: &Cluster) -> Option<Result<Drills, String>> {
     let backup = cluster.spec.backup.as_ref()?;
     let policy = backup.drill.as_ref()?;
@@ -39,7 +37,6 @@ pub fn validate(cluster: &Cluster) -> Option<Result<Drills, String>> {
     }))
 }
 
-/// Spreads the clusters over the day.
 fn daily(uid: &str) -> String {
     let minute = uid.bytes().fold(0_u32, |sum, byte| (sum * 31 + u32::from(byte)) % 1439);
     format!("{} {} * * *", minute % 60, minute / 60)

@@ -23,9 +23,7 @@ pub struct Effective {
     pub modes: Modes,
     /// For each existing member, whether its peer URL is plain.
     pub plain_peers: BTreeMap<u32, bool>,
-    /// Whether the operator may read nodes.
     pub sees_nodes: bool,
-    /// Whether etcdutl writes a restored data directory.
     pub restores_with_etcdutl: bool,
 }
 
@@ -57,14 +55,12 @@ impl Effective {
         }
     }
 
-    /// The same settings for a pod with another image.
     #[must_use]
     pub fn with_image(mut self, image: String, version: String) -> Self {
         (self.followed.image, self.followed.version) = (image, version);
         self
     }
 
-    /// The TLS mode of a pod with these settings.
     pub fn tls_mode(&self) -> TlsMode {
         match self.tls_progress.modes.new {
             _ if self.tls.peer.is_none() && self.tls.server.is_none() => TlsMode::Plain,
@@ -89,7 +85,6 @@ impl Effective {
         if is_plain { UrlScheme::default() } else { self.tls.peers.clone() }
     }
 
-    /// The URL that other members use for this member.
     pub fn peer_url(&self, number: u32) -> String {
         self.name.peer_url(number, &self.peer_scheme(number))
     }

@@ -19,7 +19,6 @@ pub fn restored_by(name: &str) -> String {
     format!("restored in place, as EtcdRestore {name} asks: ")
 }
 
-/// The restore that is under way.
 pub fn running(cluster: &Cluster) -> Option<&InPlaceRestoreStatus> {
     cluster.status.as_ref()?.in_place_restores.last().filter(|row| row.finished.is_none())
 }

@@ -8,7 +8,6 @@ use planner::OldMembers;
 use crate::spec::confirmation::is_confirmed;
 use crate::spec::source;
 
-/// What becomes of the members that the Cluster joins with this policy.
 pub fn old_members(cluster: &Cluster, policy: &AdoptPolicy) -> OldMembers {
     // The CRD of release 0.1.2 has stored its default in `spec.adopt`, but `selfHosted` has no such field.
     let begun = cluster.status.as_ref().and_then(|status| status.adoption.as_ref());
@@ -21,7 +20,6 @@ pub fn old_members(cluster: &Cluster, policy: &AdoptPolicy) -> OldMembers {
     }
 }
 
-/// Whether the Cluster copies a running etcd, and freezes it for that.
 pub fn freezes(cluster: &Cluster) -> bool {
     source::copied(cluster)
         .is_some_and(|it| it.freeze.unwrap_or(is_confirmed(cluster, FREEZE_SOURCE)))

@@ -35,4 +35,4 @@ pub mod validation;
 pub use self::effective::Effective;
 #[cfg(test)]
 pub use self::effective::validate;
-pub use self::validation::{Spec, SpecProblem, VolumeSettings, auto_compaction, keeps_data, size};
+pub use self::validation::{Spec, VolumeSettings, auto_compaction, keeps_data, size};

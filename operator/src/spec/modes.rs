@@ -19,7 +19,6 @@ pub struct TlsProgress {
 }
 
 impl TlsProgress {
-    /// Reads the spec and the record.
     pub fn of(cluster: &Cluster) -> Self {
         let wanted = wanted_tls(cluster);
         Self { wanted, modes: recorded(cluster).map_or(TlsModes::all(wanted), read) }
@@ -49,7 +48,6 @@ pub fn recorded(cluster: &Cluster) -> Option<MemberModes> {
     cluster.status.as_ref()?.records.as_ref()?.modes
 }
 
-/// The TLS modes in a record.
 pub fn read(record: MemberModes) -> TlsModes {
     let mode = |recorded| match recorded {
         api::resources::status::TlsMode::Plain => TlsMode::Plain,
@@ -63,14 +61,12 @@ pub fn read(record: MemberModes) -> TlsModes {
     }
 }
 
-/// Puts the TLS modes into a record.
 pub fn write(modes: TlsModes, record: &mut MemberModes) {
     record.least_secure = to_status(modes.least_secure);
     record.most_secure = to_status(modes.most_secure);
     record.new_members = to_status(modes.new);
 }
 
-/// The mode as the status has it.
 pub fn to_status(mode: TlsMode) -> api::resources::status::TlsMode {
     match mode {
         TlsMode::Plain => api::resources::status::TlsMode::Plain,
@@ -100,7 +96,6 @@ pub struct RequestedVolume {
 }
 
 impl RequestedVolume {
-    /// What this template requests.
     pub fn of(spec: &ClaimSpec) -> Self {
         let mut access_modes = spec.access_modes.clone();
         if access_modes.is_empty() {

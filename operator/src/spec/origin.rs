@@ -1,18 +1,16 @@
 //! Where the data of a new cluster came from, and whether it is still being compared with its stores. Pure.
 
-use api::names::{annotations, condition};
+use api::names::annotations;
 use api::resources::{Cluster, spec::RestorePolicy, status::RestoreCause};
 use api::sidecar_protocol::later_data::Origin;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
 use crate::spec::confirmation::is_confirmed;
 
-/// The condition `LaterData` about the cluster's start, unless the user has acknowledged it.
-pub fn open_condition(cluster: &Cluster) -> Option<&Condition> {
-    let mut conditions = cluster.status.as_ref()?.conditions.iter();
-    let found = conditions.find(|it| it.type_ == condition::LATER_DATA)?;
-    (found.reason != condition::reason::OTHER_DATA && !is_acknowledged(cluster)).then_some(found)
+/// Whether the cluster's start is compared with its stores, unless the user has acknowledged the result.
+pub fn is_comparing(cluster: &Cluster) -> bool {
+    let records = cluster.status.as_ref().and_then(|status| status.records.as_ref());
+    records.is_some_and(|it| it.is_comparing) && !is_acknowledged(cluster)
 }
 
 /// Whether the user has decided to do without later data.

@@ -2,18 +2,18 @@
 //!
 //! Earlier releases accepted them, so admission cannot refuse them: a cluster could not be created again from Git.
 
-use api::names::condition::{self, reason};
+use api::names::reason::Reason;
 use api::resources::spec::StorageType;
-use api::resources::status::{ClusterStatus, RestoreCause};
+use api::resources::status::{ClusterStatus, Problem, RestoreCause};
 use api::resources::{Cluster, quantity};
 
-use crate::spec::{SpecProblem, restore, source};
+use crate::spec::{restore, source};
 
 /// Below this size the unit is missing or mistyped, as in `8` or `512m`.
 const SMALLEST_VOLUME: u128 = 1 << 20;
 
 /// All that apply to this cluster.
-pub fn find(cluster: &Cluster) -> Vec<SpecProblem> {
+pub fn find(cluster: &Cluster) -> Vec<Problem> {
     let served = cluster.status.as_ref().filter(|status| status.served);
     let mut found = vec![tiny_volumes(cluster, served.is_none()), unused_store(cluster)];
     if let Some(status) = served {
@@ -22,23 +22,16 @@ pub fn find(cluster: &Cluster) -> Vec<SpecProblem> {
     found.into_iter().flatten().collect()
 }
 
-fn warning(condition: &'static str, reason: &'static str, message: String) -> SpecProblem {
-    SpecProblem { condition, reason, message, blocks: false }
-}
-
-fn tiny_volumes(cluster: &Cluster, is_new: bool) -> Option<SpecProblem> {
+fn tiny_volumes(cluster: &Cluster, is_new: bool) -> Option<Problem> {
     let size = cluster.spec.enabled_storage()?.volume_size()?;
     quantity::thousandths(size).filter(|it| it / 1000 < SMALLEST_VOLUME)?;
     let message = format!(
         "spec.storage requests volumes of {size}, which is less than one megabyte: use a unit, as in 10Gi"
     );
-    Some(SpecProblem {
-        blocks: is_new,
-        ..warning(condition::STORAGE_READY, reason::VOLUME_TOO_SMALL, message)
-    })
+    Some(Problem::new(Reason::VolumeTooSmall, message).blocking(is_new))
 }
 
-fn unused_store(cluster: &Cluster) -> Option<SpecProblem> {
+fn unused_store(cluster: &Cluster) -> Option<Problem> {
     let backup = cluster.spec.backup.as_ref()?;
     let stores = [
         ("s3", "S3", StorageType::S3, backup.s3.is_some()),
@@ -50,11 +43,11 @@ fn unused_store(cluster: &Cluster) -> Option<SpecProblem> {
         "spec.backup.{field} is ignored, and no backup is stored there, because spec.backup.storageType is not {type_}: \
          set storageType: {type_}, or remove {field}"
     );
-    Some(warning(condition::IGNORED_FIELD, reason::OTHER_STORAGE_TYPE, message))
+    Some(Problem::new(Reason::OtherStorageType, message))
 }
 
 /// A hibernation without volumes and a recovery both get the data from the sidecar, which needs the policy.
-fn missing_policy(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProblem> {
+fn missing_policy(cluster: &Cluster, status: &ClusterStatus) -> Option<Problem> {
     let hibernated = status.hibernation.as_ref().and_then(|it| it.backup.as_ref());
     let recovery = status.restore.as_ref().filter(|it| it.cause == RestoreCause::Recovery);
     let backup = hibernated.or(recovery.and_then(|it| it.backup.as_ref()));
@@ -63,11 +56,11 @@ fn missing_policy(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
         "spec.backup was removed, but the data is only in backup {} at {}: set spec.backup as it was",
         backup.id, backup.location
     );
-    Some(warning(condition::DEGRADED, reason::NO_BACKUP_POLICY, message))
+    Some(Problem::new(Reason::NoBackupPolicy, message))
 }
 
 /// `spec.restore` and a copy act only on a new cluster. With `ifNoBackup`, the field is there for the next one.
-fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProblem> {
+fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<Problem> {
     let (spec, last) = (&cluster.spec, status.last_restore.as_ref());
     let is_carried_out = match last.map(|last| (&last.asked, last.cause)) {
         None => false,
@@ -84,7 +77,7 @@ fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
          spec.{field}. To get that data, create a Cluster with another name, or replace the present data with an \
          EtcdRestore (docs/restore.md)"
     );
-    Some(warning(condition::IGNORED_FIELD, reason::CLUSTER_HAS_DATA, message))
+    Some(Problem::new(Reason::ClusterHasData, message))
 }
 
 #[cfg(test)]
@@ -102,7 +95,7 @@ mod tests {
             .unwrap()
     }
 
-    fn reasons(spec: Value, status: &Value) -> Vec<&'static str> {
+    fn reasons(spec: Value, status: &Value) -> Vec<Reason> {
         find(&cluster(spec, status)).into_iter().map(|it| it.reason).collect()
     }
 
@@ -135,7 +128,7 @@ mod tests {
     #[test]
     fn a_bucket_that_the_storage_type_does_not_select_is_reported() {
         let mut policy = json!({"pv": {"volumeSizeInMB": 64}, "s3": {"bucket": "far"}});
-        assert_eq!(reasons(json!({"backup": policy}), &json!({})), ["OtherStorageType"]);
+        assert_eq!(reasons(json!({"backup": policy}), &json!({})), [Reason::OtherStorageType]);
         policy["storageType"] = json!("S3");
         assert!(reasons(json!({"backup": policy}), &json!({})).is_empty());
     }
@@ -148,8 +141,8 @@ mod tests {
         };
         let asked = Some(restore::requested(&cluster(spec(5), &json!({}))));
         assert!(reasons(spec(5), &json!({})).is_empty(), "it is still to come");
-        assert_eq!(reasons(spec(5), &json!({"served": true})), ["ClusterHasData"]);
-        assert_eq!(reasons(spec(5), &restored("Recovery", None)), ["ClusterHasData"]);
+        assert_eq!(reasons(spec(5), &json!({"served": true})), [Reason::ClusterHasData]);
+        assert_eq!(reasons(spec(5), &restored("Recovery", None)), [Reason::ClusterHasData]);
         assert!(reasons(spec(5), &restored("Manual", None)).is_empty(), "by an earlier release");
         for cause in ["Manual", "Recovery"] {
             let status = restored(cause, asked.as_deref());
@@ -157,10 +150,10 @@ mod tests {
             let mut in_a_bucket = spec(5);
             in_a_bucket["restore"]["storageType"] = json!("S3");
             assert!(reasons(in_a_bucket, &status).is_empty());
-            assert_eq!(reasons(spec(6), &status), ["ClusterHasData"]);
+            assert_eq!(reasons(spec(6), &status), [Reason::ClusterHasData]);
         }
         let copy = json!({"adopt": {"endpoints": ["http://etcd:2379"], "mode": "Copy"}});
-        assert_eq!(reasons(copy.clone(), &json!({"served": true})), ["ClusterHasData"]);
+        assert_eq!(reasons(copy.clone(), &json!({"served": true})), [Reason::ClusterHasData]);
         assert!(reasons(copy, &restored("Manual", Some("a-hash"))).is_empty());
     }
 
@@ -168,7 +161,7 @@ mod tests {
     fn a_hibernated_cluster_without_volumes_needs_its_backup_policy() {
         let hibernation = json!({"began": CREATED, "ending": true, "backup": backup()});
         let status = json!({"served": true, "hibernation": hibernation});
-        assert_eq!(reasons(json!({}), &status), ["NoBackupPolicy"]);
+        assert_eq!(reasons(json!({}), &status), [Reason::NoBackupPolicy]);
         assert!(reasons(json!({"backup": {"pv": {"volumeSizeInMB": 64}}}), &status).is_empty());
     }
 }

@@ -37,7 +37,6 @@ pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 pub struct PodTemplate {
     /// `spec.pod`, without labels and annotations.
     pub pod: PodPolicy,
-    /// `spec.etcd`.
     pub etcd: EtcdPolicy,
 }
 

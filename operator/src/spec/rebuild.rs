@@ -1,7 +1,6 @@
 //! Which clusters get the condition `Rebuildable`, and which get its alert. Pure.
 
-use api::decisions::rebuild::Address;
-use api::resources::ClusterSpec;
+use api::resources::{ClusterSpec, spec::StorageType};
 
 /// Whether the spec has a setting whose purpose is a rebuild.
 pub fn is_expected(spec: &ClusterSpec) -> bool {
@@ -12,5 +11,8 @@ pub fn is_expected(spec: &ClusterSpec) -> bool {
 
 /// Whether the operator works out if a rebuild would succeed.
 pub fn is_forecast(spec: &ClusterSpec) -> bool {
-    is_expected(spec) || spec.backup.iter().flat_map(Address::of_stores).any(|it| it.is_some())
+    is_expected(spec)
+        || spec.backup.as_ref().is_some_and(|it| {
+            it.copy.is_some() || it.storage_type() != StorageType::PersistentVolume
+        })
 }

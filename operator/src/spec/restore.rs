@@ -7,26 +7,22 @@ use api::resources::{Backup, Cluster};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use crate::spec::backup;
 use crate::spec::backup::{Credentials, KeySecret, ValidatedBackup, place as place_of};
 use crate::spec::backup_defaults::BackupDefaults;
 use crate::spec::pod_template::hash;
-use crate::spec::source;
 use crate::spec::store_access::StoreAccess;
-use crate::spec::store_names;
 use crate::spec::store_url::volume as volume_store;
 use crate::spec::stored_backup::{self, StoredAs};
 use crate::spec::tls::TlsSettings;
+use crate::spec::{backup, source, store_names};
 
 /// How far the clock of the user may be ahead of the operator's.
 pub const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(10);
 
-/// The description of the backup to restore.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BackupQuery {
     /// Namespace of the cluster that was backed up.
     pub namespace: String,
-    /// Its name.
     pub cluster: String,
     /// Its UID, to select one of several clusters of this name.
     pub uid: Option<String>,
@@ -34,26 +30,21 @@ pub struct BackupQuery {
     pub id: Option<String>,
     /// Which one of the remaining backups.
     pub target: BackupTarget,
-    /// The store with the backups, and its credentials.
     pub place: ValidatedBackup,
-    /// The `PersistentVolumeClaim` with the backups, if they are on a volume.
     pub claim: Option<String>,
     /// The running etcd of which the restore server takes a backup first. It has no other.
     pub copied: Option<CopiedEtcd>,
 }
 
-/// A running etcd that is copied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CopiedEtcd {
     /// Its client URLs.
     pub endpoints: Vec<String>,
-    /// The Secrets for it.
     pub tls: TlsSettings,
     /// Since when it refuses writes, if it does. A copy from before does not count.
     pub frozen_since: Option<String>,
 }
 
-/// The query for the copy of a running etcd.
 pub fn copy(cluster: &Cluster, copied: CopiedEtcd) -> BackupQuery {
     BackupQuery {
         namespace: cluster.namespace().unwrap_or_default(),
@@ -67,10 +58,8 @@ pub fn copy(cluster: &Cluster, copied: CopiedEtcd) -> BackupQuery {
     }
 }
 
-/// Which one of several backups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupTarget {
-    /// The newest.
     Latest,
     /// The last one at or before a revision.
     Revision(i64),
@@ -99,7 +88,6 @@ pub fn read<'a>(
     Ok(BackupQuery { place: ValidatedBackup { key: key_secret(cluster), ..query.place }, ..query })
 }
 
-/// The Secret with the key file of the backups that `spec.restore` names, if they are encrypted.
 pub fn key_secret(cluster: &Cluster) -> Option<KeySecret> {
     match cluster.spec.restore.as_ref()?.key_secret.clone() {
         None => backup::key_secret(cluster),

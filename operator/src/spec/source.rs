@@ -11,6 +11,7 @@ use api::resources::{Cluster, status::StartRecord};
 use kube::ResourceExt;
 
 use crate::spec::confirmation::is_confirmed;
+use crate::spec::origin;
 use crate::spec::origin::wants_latest;
 
 /// Why a cluster looks for data of its own name, in its stores and on kept volumes.
@@ -154,6 +155,13 @@ fn annotated_choice(cluster: &Cluster) -> Option<&str> {
     };
     let is_valid = choice.splitn(2, '/').all(is_name);
     (is_valid && cluster.metadata.uid.as_deref() == Some(own)).then_some(choice)
+}
+
+/// Whether a new cluster starts on a backup or on volumes, which can turn out to be older than the stores.
+pub fn needs_comparison(cluster: &Cluster) -> bool {
+    let has_answer = choice(cluster).is_some() || origin::predecessor(cluster).is_some();
+    (cluster.spec.restore.is_some() || cluster.spec.backup.is_some() && has_answer)
+        && !origin::is_acknowledged(cluster)
 }
 
 #[cfg(test)]

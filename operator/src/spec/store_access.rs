@@ -20,7 +20,6 @@ pub struct StoreAccess {
     pub version: Option<String>,
     /// The same without the access keys. A new value replaces the sidecar, which loses its queue of changes.
     pub settings_version: Option<String>,
-    /// The credentials.
     pub credentials: Option<CredentialKeys>,
     /// The object and its key with the certificates of the store's CA.
     pub ca: Option<(CaSource, String)>,
@@ -28,14 +27,11 @@ pub struct StoreAccess {
     pub copy: Option<Box<StoreAccess>>,
 }
 
-/// The keys of a Secret that a pod gets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CredentialKeys {
-    /// The Secret.
     pub secret: String,
     /// Names of files, and the keys with their content.
     pub files: Vec<(&'static str, String)>,
-    /// The key with the region.
     pub region: Option<String>,
 }
 
@@ -76,7 +72,6 @@ const CA: &str = "ca.crt";
 const ID: &str = "AWS_ACCESS_KEY_ID";
 const SECRET: &str = "AWS_SECRET_ACCESS_KEY";
 const TOKEN: &str = "AWS_SESSION_TOKEN";
-/// The variable with the region.
 pub const REGION: &str = "AWS_REGION";
 
 /// Single values, and possible keys for them, without punctuation and in lower case.
@@ -203,13 +198,10 @@ fn lacks(needed: &str, data: &Data) -> String {
 /// An object in the cluster's namespace with the certificates of a CA.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CaSource {
-    /// A Secret.
     Secret(String),
-    /// A `ConfigMap`.
     ConfigMap(String),
 }
 
-/// The kind of credentials in a Secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CredentialsFormat {
     /// An access key and its secret, or files of the AWS SDK.

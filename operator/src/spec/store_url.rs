@@ -6,12 +6,10 @@ use api::resources::spec::{AzureSource, GcsSource, ObjectLockMode, S3Source};
 use api::sidecar_protocol::paths;
 use url::form_urlencoded::Serializer;
 
-/// The URL of the backup volume.
 pub fn volume() -> String {
     format!("file://{}", paths::VOLUME)
 }
 
-/// The URL of this S3 bucket, with the options of the spec.
 pub fn s3(bucket: &str, source: &S3Source) -> String {
     let mut query = Serializer::new(String::new());
     if let Some(endpoint) = &source.endpoint {
@@ -48,15 +46,20 @@ pub fn s3(bucket: &str, source: &S3Source) -> String {
     if query.is_empty() { format!("s3://{path}") } else { format!("s3://{path}?{query}") }
 }
 
-/// The URL of a bucket of Google Cloud Storage.
 pub fn gcs(source: &GcsSource) -> String {
     format!("gs://{}", with_prefix(&source.bucket, source.prefix.as_deref()))
 }
 
-/// The URL of a container of Azure Blob Storage.
 pub fn azure(source: &AzureSource) -> String {
     let container = format!("{}/{}", source.account, source.container);
     format!("az://{}", with_prefix(&container, source.prefix.as_deref()))
+}
+
+/// A store's URL for messages: its endpoint is decoded, and its other options are left out.
+pub fn readable(url: &str) -> String {
+    let (root, options) = url.split_once('?').unwrap_or((url, ""));
+    let endpoint = url::form_urlencoded::parse(options.as_bytes()).find(|it| it.0 == "endpoint");
+    endpoint.map_or_else(|| root.to_owned(), |(_, endpoint)| format!("{root} at {endpoint}"))
 }
 
 fn with_prefix(root: &str, prefix: Option<&str>) -> String {
@@ -73,6 +76,13 @@ mod tests {
 
     fn source(value: Value) -> S3Source {
         serde_json::from_value(value).unwrap()
+    }
+
+    #[test]
+    fn a_message_shows_the_bucket_and_its_endpoint() {
+        let url = "s3://near/kv?endpoint=http%3A%2F%2Fminio%3A9000&pathStyle=true";
+        assert_eq!(readable(url), "s3://near/kv at http://minio:9000");
+        assert_eq!(readable("s3://near?region=eu-west-1"), "s3://near");
     }
 
     #[test]

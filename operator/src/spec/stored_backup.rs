@@ -9,7 +9,6 @@ use kube::ResourceExt;
 pub struct StoredAs<'a> {
     /// The UID of its cluster.
     pub uid: &'a str,
-    /// Its ID.
     pub id: &'a str,
 }
 

@@ -29,12 +29,9 @@ impl TlsSettings {
     }
 }
 
-/// A Secret with a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsSecret {
-    /// Its name.
     pub secret: String,
-    /// Names of its keys.
     pub keys: SecretKeys,
     /// Whether it also holds a certificate for the member's own connections ([`CLIENT_PAIR`]).
     pub has_client_pair: bool,
@@ -44,14 +41,11 @@ pub struct TlsSecret {
 /// and refuses the client until DNS has them.
 pub const CLIENT_PAIR: [&str; 2] = ["client.crt", "client.key"];
 
-/// Names of the keys in a Secret with a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SecretKeys {
     /// Certificates of the trusted CAs.
     pub ca_bundle: &'static str,
-    /// The certificate.
     pub certificate: &'static str,
-    /// Its private key.
     pub key: &'static str,
 }
 

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use api::names::condition::reason;
-use api::names::{image, objects};
+use api::names::reason::Reason;
+use api::names::{image, objects, reason::Need};
 use api::resources::spec::{
     AdoptMode, ClaimSpec, EtcdPolicy, PodPolicy, QuorumLossPolicy, ServicePolicy, StoragePolicy,
 };
+use api::resources::status::Problem;
 use api::resources::{Cluster, ClusterSpec};
 use kube::ResourceExt;
 use planner::names::ClusterName;
@@ -47,7 +48,7 @@ pub struct Spec {
     /// How far TLS has been turned on or off.
     pub tls_progress: TlsProgress,
     /// Problems with the spec.
-    pub problems: Vec<SpecProblem>,
+    pub problems: Vec<Problem>,
 }
 
 /// Settings of the members' `PersistentVolumeClaims`.
@@ -61,19 +62,6 @@ pub struct VolumeSettings {
     pub annotations: BTreeMap<String, String>,
 }
 
-/// A part of the spec that does not apply or is wrong.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SpecProblem {
-    /// The condition that reports the problem.
-    pub condition: &'static str,
-    /// Its reason.
-    pub reason: &'static str,
-    /// The message, which says what to change.
-    pub message: String,
-    /// Whether the operator starts no pod while the problem exists.
-    pub blocks: bool,
-}
-
 impl Spec {
     /// Validates the spec, together with the version in the status.
     pub fn validate(cluster: &Cluster) -> Self {
@@ -83,9 +71,9 @@ impl Spec {
         let running = serving.and_then(|status| status.current_version.clone());
         let version = running.clone().or_else(|| source::inherited_version(cluster));
         let version = version.unwrap_or_else(|| wanted_version(spec));
-        let mut problems: Vec<SpecProblem> =
+        let mut problems: Vec<Problem> =
             version_problem(spec, running.as_deref()).into_iter().collect();
-        problems.extend(field_problems(spec, serving.is_some()));
+        problems.extend(self_hosted(spec, serving.is_some()));
         let repository = spec.repository.as_deref().unwrap_or(image::DEFAULT_REPOSITORY);
         let name = ClusterName {
             namespace: cluster.namespace().unwrap_or_default(),
@@ -158,18 +146,14 @@ impl Spec {
             self.version = image.version.to_string();
         }
         let refusal = planner::version_refusal(&self.desired, observed);
-        self.problems.extend(refusal.map(|message| SpecProblem {
-            condition: api::names::condition::UNSUPPORTED_VERSION,
-            reason: reason::VERSION_CHANGE,
-            message,
-            blocks: false,
-        }));
+        // The spec's version may be within reach from the one that the members are getting.
+        let running = observed.record.rollout.as_ref().filter(|it| it.stopped.is_none());
+        let may_pass = observed.record.restore.is_some()
+            || running.is_some_and(|it| it.from.version != it.to.version);
+        let need = if may_pass { Need::Work } else { Need::User };
+        self.problems
+            .extend(refusal.map(|why| Problem::new(Reason::VersionChange, why).needing(need)));
         self
-    }
-
-    /// The problem that blocks the cluster, if any.
-    pub fn blocked(&self) -> Option<&SpecProblem> {
-        self.problems.iter().find(|problem| problem.blocks)
     }
 }
 
@@ -216,11 +200,8 @@ fn wanted_version(spec: &ClusterSpec) -> String {
     desired.trim_start_matches('v').to_owned()
 }
 
-fn version_problem(spec: &ClusterSpec, running: Option<&str>) -> Option<SpecProblem> {
+fn version_problem(spec: &ClusterSpec, running: Option<&str>) -> Option<Problem> {
     let desired = wanted_version(spec);
-    let condition = api::names::condition::UNSUPPORTED_VERSION;
-    let problem =
-        |reason, message, blocks| Some(SpecProblem { condition, reason, message, blocks });
     // For a running cluster, the planner decides whether the members' version allows the upgrade.
     if running.is_some() {
         return None;
@@ -232,42 +213,26 @@ fn version_problem(spec: &ClusterSpec, running: Option<&str>) -> Option<SpecProb
     // The version is unsupported, so it is either too old or too new.
     let too_old =
         desired.parse::<Version>().is_ok_and(|version| (version.major, version.minor) < (3, 6));
-    let reason = if too_old { reason::VERSION_TOO_OLD } else { reason::VERSION_TOO_NEW };
+    let reason = if too_old { Reason::VersionTooOld } else { Reason::VersionTooNew };
     let message = format!(
         "etcd {desired} cannot be run: the supported versions are {} to 3.7; set version: {} or omit it",
         image::OLDEST_VERSION,
         image::DEFAULT_VERSION
     );
-    problem(reason, message, true)
+    Some(Problem::new(reason, message).blocking(true))
 }
 
-/// Fields that this release does not support. A field blocks the cluster if the cluster would be less safe without
-/// it.
-fn field_problems(spec: &ClusterSpec, is_running: bool) -> Vec<SpecProblem> {
-    let problem = |asked: bool, field: &str, unstarted: &str, running: &str| {
-        asked.then(|| SpecProblem {
-            condition: api::names::condition::UNSUPPORTED_FIELD,
-            reason: reason::NOT_IMPLEMENTED,
-            message: if is_running {
-                format!(
-                    "spec.{field} is not supported by this release; the cluster keeps running {running}: remove the \
-                     field"
-                )
-            } else {
-                format!("spec.{field} is not supported by this release; the cluster is not started{unstarted}")
-            },
-            blocks: true,
-        })
+/// `selfHosted` without an etcd to take over. It blocks a new cluster, because the user expects something else.
+fn self_hosted(spec: &ClusterSpec, is_running: bool) -> Option<Problem> {
+    let effect = if is_running {
+        "the cluster keeps running as an ordinary cluster: remove the field"
+    } else {
+        "the cluster is not started: remove the field"
     };
-    [problem(
-        spec.self_hosted.is_some() && spec.adoption().is_none(),
-        "selfHosted",
-        ": remove the field for an ordinary cluster, or set its bootMemberClientEndpoint to take over a running etcd",
-        "as an ordinary cluster",
-    )]
-    .into_iter()
-    .flatten()
-    .collect()
+    let message =
+        format!("spec.selfHosted is not supported without bootMemberClientEndpoint; {effect}");
+    (spec.self_hosted.is_some() && spec.adoption().is_none())
+        .then(|| Problem::new(Reason::NotImplemented, message).blocking(true))
 }
 
 /// The storage size in the spec.
@@ -336,8 +301,8 @@ mod tests {
     #[test]
     fn the_version_of_2017_blocks_and_names_the_lowest() {
         let validated = fresh(&json!({"size": 3, "version": "3.1.4"}));
-        let blocked = validated.blocked().unwrap();
-        assert_eq!(blocked.condition, api::names::condition::UNSUPPORTED_VERSION);
+        let blocked = validated.problems.iter().find(|it| it.blocks).unwrap();
+        assert_eq!(blocked.condition(), api::names::condition::UNSUPPORTED_VERSION);
         assert!(blocked.message.contains(image::OLDEST_VERSION), "{}", blocked.message);
     }
 
@@ -352,8 +317,14 @@ mod tests {
     fn an_unsupported_field_that_would_weaken_the_cluster_blocks_it() {
         let (field, value) = ("selfHosted", json!({}));
         let validated = fresh(&json!({"size": 3, field: value}));
-        let blocked = validated.blocked().unwrap_or_else(|| panic!("{field} does not block"));
-        let message = |validated: &Spec| validated.blocked().unwrap().message.clone();
+        let blocked = validated
+            .problems
+            .iter()
+            .find(|it| it.blocks)
+            .unwrap_or_else(|| panic!("{field} does not block"));
+        let message = |validated: &Spec| {
+            validated.problems.iter().find(|it| it.blocks).unwrap().message.clone()
+        };
         assert!(blocked.message.contains(&format!("spec.{field}")), "{}", blocked.message);
         assert!(message(&validated).contains("is not started"));
         // The cluster runs, so the message must not say that it was not started.
@@ -366,13 +337,17 @@ mod tests {
     #[test]
     fn a_version_that_cannot_be_run_is_too_old_or_too_new() {
         for (version, reason) in [
-            ("3.5.10", reason::VERSION_TOO_OLD),
-            ("2.9.0", reason::VERSION_TOO_OLD),
-            ("3.8.0", reason::VERSION_TOO_NEW),
-            ("4.0.0", reason::VERSION_TOO_NEW),
+            ("3.5.10", Reason::VersionTooOld),
+            ("2.9.0", Reason::VersionTooOld),
+            ("3.8.0", Reason::VersionTooNew),
+            ("4.0.0", Reason::VersionTooNew),
         ] {
             let validated = fresh(&json!({"size": 3, "version": version}));
-            assert_eq!(validated.blocked().unwrap().reason, reason, "{version}");
+            assert_eq!(
+                validated.problems.iter().find(|it| it.blocks).unwrap().reason,
+                reason,
+                "{version}"
+            );
         }
     }
 

@@ -5,15 +5,16 @@
 
 use std::collections::BTreeSet;
 
-use api::names::condition::reason;
+use api::names::reason::Reason;
+use api::resources::status::Problem;
 use etcd::{Alarm, AlarmKind, ClusterId};
-use planner::{Plan, etcdctl_command, list, quorum};
+use planner::{etcdctl_command, list, quorum};
 
 use crate::observe::etcd::corruption::Corruption;
 use crate::observe::state::ClusterState;
 
-/// Reason and message of the worst alarm, if one is active.
-pub fn worst_alarm(current: &ClusterState) -> Option<(&'static str, String)> {
+/// The worst alarm, if one is active.
+pub fn worst_alarm(current: &ClusterState) -> Option<Problem> {
     let alarms = current.etcd.alarms(current.observed.record.cluster_id.map(ClusterId));
     let is_there = |alarm: &&Alarm| is_of_member(current, alarm);
     let all = |kind| alarms.iter().filter(move |it| it.kind == kind);
@@ -25,10 +26,13 @@ pub fn worst_alarm(current: &ClusterState) -> Option<(&'static str, String)> {
             differing(current, &corrupt),
             remedy(current, &corrupt)
         );
-        return Some((reason::CORRUPT, message));
+        return Some(Problem::new(Reason::Corrupt, message));
     }
     if all(AlarmKind::Corrupt).next().is_some() {
-        return Some((reason::CORRUPT, removed_member_alarm("serves no clients", "CORRUPT")));
+        return Some(Problem::new(
+            Reason::Corrupt,
+            removed_member_alarm("serves no clients", "CORRUPT"),
+        ));
     }
     let message = || {
         format!(
@@ -37,10 +41,10 @@ pub fn worst_alarm(current: &ClusterState) -> Option<(&'static str, String)> {
         )
     };
     if !full.is_empty() {
-        return Some((reason::NO_SPACE, message()));
+        return Some(Problem::new(Reason::NoSpace, message()));
     }
     let full_of_removed = || removed_member_alarm("refuses writes", "NOSPACE");
-    all(AlarmKind::NoSpace).next().map(|_| (reason::NO_SPACE, full_of_removed()))
+    all(AlarmKind::NoSpace).next().map(|_| Problem::new(Reason::NoSpace, full_of_removed()))
 }
 
 /// The members whose data differs from that of a majority, or else the members that the alarms name.
@@ -85,13 +89,6 @@ fn removed_member_alarm(what: &str, kind: &str) -> String {
     )
 }
 
-/// [`worst_alarm`], followed by the plan if that says how a full database gets room.
-pub fn with_remedy(current: &ClusterState, plan: &Plan) -> Option<(&'static str, String)> {
-    let (why, alarm) = worst_alarm(current)?;
-    let is_full = why == reason::NO_SPACE;
-    Some((why, if is_full { format!("{alarm}; {}", plan.message) } else { alarm }))
-}
-
 /// The members that the alarms are about.
 fn names(current: &ClusterState, alarms: &[Alarm]) -> String {
     let name = |alarm: &Alarm| {
@@ -122,7 +119,6 @@ pub(crate) mod tests {
     use crate::observe::etcd::EtcdState;
     use crate::observe::etcd::member_answer::MemberAnswer;
     use crate::spec::validate;
-    use crate::status;
     use crate::status::events;
 
     /// A cluster of one member whose status lists this error.
@@ -181,27 +177,7 @@ pub(crate) mod tests {
     }
 
     fn report(error: &str) -> ClusterStatus {
-        let current = current(error);
-        let message = "the only member is healthy".to_owned();
-        let plan = Plan {
-            phase: Phase::Running,
-            message,
-            step: None,
-            image_to_pull: None,
-            prospects: Vec::new(),
-            must_stay: [].into(),
-            question: None,
-            requeue: Requeue::AtRest,
-        };
-        let now = "2026-11-24T03:00:09Z".parse().unwrap();
-        status::status(
-            &validate(&current.cluster),
-            &current,
-            &crate::observe::answers::Answers::default(),
-            &plan,
-            false,
-            now,
-        )
+        crate::status::tests::reconciled::Reconciled::of(current(error)).status()
     }
 
     fn condition(status: &ClusterStatus, type_: &str) -> (String, String) {
@@ -212,12 +188,12 @@ pub(crate) mod tests {
     #[test]
     fn an_alarm_is_in_status_conditions_and_events_with_its_remedy() {
         for (error, reason, remedy) in [
-            ("memberID:7 alarm:NOSPACE ", reason::NO_SPACE, "except deletions"),
-            ("memberID:7 alarm:CORRUPT ", reason::CORRUPT, "ctl orders -n shop -- endpoint hashkv"),
-            ("alarm:CORRUPT ", reason::CORRUPT, "ctl orders -n shop -- endpoint hashkv"),
+            ("memberID:7 alarm:NOSPACE ", Reason::NoSpace, "except deletions"),
+            ("memberID:7 alarm:CORRUPT ", Reason::Corrupt, "ctl orders -n shop -- endpoint hashkv"),
+            ("alarm:CORRUPT ", Reason::Corrupt, "ctl orders -n shop -- endpoint hashkv"),
         ] {
             let status = report(error);
-            let expected = |status: &str| (status.to_owned(), reason.to_owned());
+            let expected = |status: &str| (status.to_owned(), reason.name().to_owned());
             assert_eq!(condition(&status, condition::AVAILABLE), expected("False"));
             assert_eq!(condition(&status, condition::DEGRADED), expected("True"));
             let message = status.message.clone().unwrap();
@@ -225,20 +201,11 @@ pub(crate) mod tests {
             assert!(message.contains(remedy) && is_named, "{message}");
             let events = |before: &ClusterStatus, after: &ClusterStatus| {
                 let name = current(error).name;
-                let plan = Plan {
-                    phase: Phase::Running,
-                    message: String::new(),
-                    step: None,
-                    image_to_pull: None,
-                    prospects: Vec::new(),
-                    must_stay: [].into(),
-                    question: None,
-                    requeue: Requeue::AtRest,
-                };
+                let plan = planner::Plan::wait(Phase::Running, Requeue::AtRest, "");
                 let all = events::events(&name, &Record::default(), before, after, &plan, None);
                 all.into_iter().map(|one| (one.warning, one.reason)).collect::<Vec<_>>()
             };
-            assert_eq!(events(&report("etcdserver: no leader"), &status), [(true, reason)]);
+            assert_eq!(events(&report("etcdserver: no leader"), &status), [(true, reason.name())]);
             assert_eq!(events(&status, &status), []);
         }
     }
@@ -246,13 +213,13 @@ pub(crate) mod tests {
     #[test]
     fn an_alarm_of_a_removed_member_deletes_no_current_member() {
         for (error, reason) in [
-            ("memberID:12345 alarm:NOSPACE ", reason::NO_SPACE),
-            ("memberID:12345 alarm:CORRUPT ", reason::CORRUPT),
+            ("memberID:12345 alarm:NOSPACE ", Reason::NoSpace),
+            ("memberID:12345 alarm:CORRUPT ", Reason::Corrupt),
         ] {
             let status = report(error);
             assert_eq!(
                 condition(&status, condition::AVAILABLE),
-                ("False".into(), reason.to_owned())
+                ("False".into(), reason.name().to_owned())
             );
             let message = status.message.unwrap();
             assert!(message.contains("of a removed member"), "{message}");
@@ -264,6 +231,6 @@ pub(crate) mod tests {
     fn without_an_alarm_the_cluster_is_available() {
         let status = report("etcdserver: no leader");
         assert_eq!(condition(&status, condition::AVAILABLE).0, "True");
-        assert_eq!(status.message.as_deref(), Some("the only member is healthy"));
+        assert_eq!(status.message.as_deref(), Some("planned"));
     }
 }

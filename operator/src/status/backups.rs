@@ -5,7 +5,6 @@ mod change_log;
 pub mod failure;
 mod health;
 pub mod key_drop;
-mod lost;
 #[cfg(test)]
 mod lost_tests;
 pub mod proof;
@@ -18,9 +17,13 @@ mod restart_tests;
 pub(crate) mod tests;
 
 use api::decisions::recoverability::{Recoverability, recent_loss};
-use api::names::condition::{self, reason, status};
-use api::resources::status::{BackupServiceStatus, ClusterStatus, Phase, RecentBackupStatus};
-use api::sidecar_protocol::Report;
+use api::decisions::render::Draft;
+use api::names::condition::BACKUP_HEALTHY;
+use api::names::reason::Reason;
+use api::resources::status::{
+    BackupServiceStatus, ClusterStatus, Phase, Problem, RecentBackupStatus,
+};
+use api::sidecar_protocol::{LostBackups, Report};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -29,80 +32,80 @@ pub(crate) use self::change_log::has_just_returned;
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::seconds;
 use crate::sidecar::state::{BackupState, DesiredBackup};
-use crate::status::backups::health::{condition_of, unhealthy, with_note};
 
-/// This status with what is known of the backups.
-#[must_use]
-pub fn with_backups(
-    mut after: ClusterStatus,
-    before: &ClusterStatus,
-    seen: &BackupState,
-    now: Timestamp,
-) -> ClusterStatus {
-    let known = before.backup_service_status.as_ref();
-    let old = before.conditions.iter().find(|other| other.type_ == condition::BACKUP_HEALTHY);
+/// Adds what is known of the backups.
+pub fn find(draft: &mut Draft, before: &ClusterStatus, seen: &BackupState, now: Timestamp) {
+    let (after, known) = (&mut draft.status, before.backup_service_status.as_ref());
     let report = seen.seen.status.as_deref();
-    let loss = report
-        .and_then(|report| recent_loss(report, now))
-        .filter(|_| matches!(seen.wanted, DesiredBackup::Valid(_)));
-    let records = after.records_mut();
-    (records.backups_lost, records.volume_lost) =
-        (loss.map(|loss| seconds(loss.noticed)), seen.volume_lost);
-    let health = match &seen.wanted {
+    let backup = match &seen.wanted {
+        DesiredBackup::Valid(backup) => backup,
+        DesiredBackup::Invalid(message) => {
+            return draft.add([Problem::new(Reason::InvalidPolicy, message)]);
+        }
         DesiredBackup::Nothing => {
             after.backup_service_status = None;
-            after.records_mut().stored_revision = None;
-            after.records_mut().backup_failure = None;
-            return after;
-        }
-        DesiredBackup::Invalid(message) => {
-            after.backup_service_status = known.cloned();
-            Some(unhealthy(reason::INVALID_POLICY, message.clone()))
-        }
-        DesiredBackup::Valid(backup) => {
-            let is_hibernated = after.phase == Some(Phase::Hibernated);
-            let suspended = backup.policy.suspend || is_hibernated;
-            after.backup_service_status = service(report, known).map(|status| {
-                protection::only_wanted(backup, BackupServiceStatus { suspended, ..status })
-            });
-            note_first(&mut after);
-            if let Some(report) = report {
-                if let Some(key_drop) = &report.key_drop {
-                    after.records_mut().key_drop = Some(key_drop.later.id.clone());
-                }
-                proof::note_stored(&mut after, report);
-                failure::forget_refuted(&mut after, report);
-            }
-            let verdict = case::verdict(&backup.policy, seen, &after, old, now);
-            if let Some(report) = report {
-                failure::remember(&mut after, report, &verdict);
-            }
-            limit_range(&mut after, known, &verdict);
-            let health = (!verdict.is_undecided)
-                .then(|| health::of(verdict.problems, backup, seen, &after, now));
-            let pending = report.and_then(proof::pending);
-            let queued = report.and_then(|it| change_log::queue_note(it.log.as_ref()?));
-            let health = health.map(|health| {
-                let is_healthy = health.status == status::TRUE;
-                with_note(health, if is_healthy { pending.as_deref() } else { queued })
-            });
-            let paused = report.is_some_and(|it| it.is_log_paused).then_some(change_log::PAUSED);
-            let health = health.map(|health| with_note(health, paused));
-            let health = health.map(|health| with_note(health, loss.map(lost::note).as_deref()));
-            health.map(|health| with_note(health, seen.shortage.as_deref()))
+            let records = after.records_mut();
+            (records.stored_revision, records.backup_failure, records.backups_lost) =
+                (None, None, None);
+            (records.has_diverged, records.volume_lost) = (false, seen.volume_lost);
+            return;
         }
     };
-    if health.is_none() {
-        // They belong to the message that stays.
-        let (old, new) = (before.records(), after.records_mut());
-        (new.backups_lost, new.volume_lost) = (old.backups_lost, old.volume_lost);
+    let suspended = backup.policy.suspend || after.phase == Some(Phase::Hibernated);
+    after.backup_service_status = service(report, known)
+        .map(|status| protection::only_wanted(backup, BackupServiceStatus { suspended, ..status }));
+    note_first(after);
+    if let Some(report) = report {
+        if let Some(key_drop) = &report.key_drop {
+            after.records_mut().key_drop = Some(key_drop.later.id.clone());
+        }
+        if !report.unlisted {
+            after.records_mut().has_diverged = report.diverged.is_some();
+        }
+        proof::note_stored(after, report);
+        failure::forget_refuted(after, report);
     }
-    let generation = after.observed_generation;
-    after.conditions.extend(match health {
-        Some(health) => Some(condition_of(health, old, generation, now)),
-        None => old.cloned(),
-    });
-    after
+    let verdict = case::verdict(&backup.policy, seen, after, before, now);
+    if let Some(report) = report {
+        failure::remember(after, report, &verdict);
+    }
+    limit_range(after, known, &verdict);
+    if !verdict.is_undecided {
+        after.records_mut().volume_lost = seen.volume_lost;
+    }
+    if let Some(report) = report.filter(|_| !verdict.is_undecided) {
+        let loss = recent_loss(report, now);
+        after.records_mut().backups_lost = loss.map(|loss| seconds(loss.noticed));
+        draft.add(loss.map(disappeared));
+    } else {
+        draft.add(
+            before
+                .problem(Reason::BackupsDisappeared)
+                .map(|it| Problem::new(it.reason, &it.message)),
+        );
+    }
+    if verdict.is_undecided {
+        draft.keep(before, BACKUP_HEALTHY);
+    } else {
+        health::find(draft, verdict.problems, backup, seen, now);
+    }
+    let is_healthy = draft.status.problem_of(BACKUP_HEALTHY).is_none();
+    if let Some(log) =
+        draft.status.backup_service_status.as_mut().and_then(|it| it.change_log.as_mut())
+    {
+        log.restorable = log.since.clone().filter(|_| is_healthy);
+    }
+}
+
+fn disappeared(lost: &LostBackups) -> Problem {
+    let backups =
+        if lost.backups == 1 { "1 backup".to_owned() } else { format!("{} backups", lost.backups) };
+    let message = format!(
+        "{backups} disappeared from the store shortly before {}: find out what deletes them, such as a lifecycle rule, by \
+         docs/rare.md#the-backups-were-deleted",
+        seconds(lost.noticed).0
+    );
+    Problem::new(Reason::BackupsDisappeared, message)
 }
 
 /// The sidecar's report in the form of the status. Without a report the status stays.
@@ -134,6 +137,8 @@ fn service(
             .map(|log| change_log::status(log, before.and_then(|it| it.change_log.as_ref()))),
         keys: protection::keys(status, before),
         copy: protection::copy(status, before),
+        site: before.and_then(|before| before.site),
+        copy_site: before.and_then(|before| before.copy_site),
         final_backup: before.and_then(|before| before.final_backup.clone()),
     })
 }
@@ -168,7 +173,7 @@ fn last_success(status: &Report, before: Option<&BackupServiceStatus>) -> Option
     Some(known.filter(|known| known.0 > last.0).unwrap_or(last))
 }
 
-/// Empties the column RESTORABLE while a problem refutes it.
+/// Removes the start of the restorable range while a problem refutes it.
 fn limit_range(
     after: &mut ClusterStatus,
     before: Option<&BackupServiceStatus>,
@@ -183,25 +188,21 @@ fn limit_range(
     }
 }
 
-/// The Event for a change of the condition.
+/// The Event for backups that are lost, or healthy again.
 pub fn event(before: &ClusterStatus, after: &ClusterStatus) -> Option<ClusterEvent> {
-    let find = |status: &ClusterStatus| {
-        let mut all = status.conditions.iter();
-        all.find(|condition| condition.type_ == condition::BACKUP_HEALTHY).cloned()
-    };
     let (old, new) = (before.records(), after.records());
     let is_new_loss = new.backups_lost.is_some() && new.backups_lost != old.backups_lost
         || new.volume_lost && !old.volume_lost;
-    let (before, after) = (find(before), find(after)?);
-    let is_new = before.as_ref().is_none_or(|before| before.status != after.status);
-    let new_event =
-        |warning, reason| ClusterEvent { warning, reason, note: after.message.clone(), pod: None };
-    if is_new_loss {
-        return Some(new_event(true, reason::BACKUPS_LOST));
-    }
-    match after.status.as_str() {
-        status::FALSE if is_new => Some(new_event(true, "BackupUnhealthy")),
-        status::TRUE if is_new && before.is_some() => Some(new_event(false, "BackupHealthy")),
-        _ => None,
-    }
+    let health = after.conditions.iter().find(|it| it.type_ == BACKUP_HEALTHY)?;
+    let note =
+        after.problem(Reason::BackupsDisappeared).map_or(&health.message, |it| &it.message).clone();
+    let has_recovered =
+        before.problem_of(BACKUP_HEALTHY).is_some() && after.problem_of(BACKUP_HEALTHY).is_none();
+    let reason = if is_new_loss { Reason::BackupsLost.name() } else { BACKUP_HEALTHY };
+    (is_new_loss || has_recovered).then_some(ClusterEvent {
+        warning: is_new_loss,
+        reason,
+        note,
+        pod: None,
+    })
 }

@@ -3,16 +3,17 @@
 //! A backup that is wrongly marked can cost data, so a mark needs a second witness: the sidecar's own verification for
 //! damaged bytes, and a newer backup that passes the same drill for everything else.
 
+use api::decisions::render::Draft;
 use api::init_protocol::drill::{Blame, COPY, DrillReport, DrillResult, FIRST, Verdict};
-use api::names::condition::{self, reason, status};
-use api::resources::status::{ClusterStatus, DrillStatus, Phase};
+use api::names::condition::{AVAILABLE, PAUSED, RESTORE_PROVEN, status::TRUE};
+use api::names::reason::Reason;
+use api::resources::status::{ClusterStatus, DrillStatus, Phase, Problem};
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::seconds;
 use crate::spec::drill::Drills;
-use crate::status::conditions::since;
 
 /// The pause after a drill that has decided nothing.
 const RETRY: SignedDuration = SignedDuration::from_hours(1);
@@ -141,140 +142,75 @@ pub fn due(drills: &Drills, row: Option<&DrillStatus>, newest: &str) -> Option<T
     drills.schedule.next_after(last).into_iter().chain(sooner).min()
 }
 
-/// This status with the drills.
-#[must_use]
-pub fn with_drills(
-    mut after: ClusterStatus,
-    before: &ClusterStatus,
-    state: &DrillState,
-    now: Timestamp,
-) -> ClusterStatus {
-    after.drills.clone_from(&state.rows);
-    let old = before.conditions.iter().find(|it| it.type_ == condition::RESTORE_PROVEN);
+/// Adds the drills.
+pub fn find(draft: &mut Draft, before: &ClusterStatus, state: &DrillState, now: Timestamp) {
     let moved = moved_stores(&before.records().drilled_stores, &state.addresses);
-    let old = old.filter(|_| moved.is_empty());
-    after.drills.retain(|row| !moved.contains(&row.store.as_str()));
+    let after = &mut draft.status;
+    after.drills =
+        state.rows.iter().filter(|row| !moved.contains(&row.store.as_str())).cloned().collect();
     after.records_mut().drilled_stores.clone_from(&state.addresses);
-    let (status, reason, message) = match (&state.wanted, old) {
-        (None, _) => return after,
-        (Some(Err(problem)), _) => (status::FALSE, reason::INVALID_POLICY, problem.clone()),
-        // No drill runs in these phases, so the condition stays as it was.
-        (_, Some(old)) if matches!(after.phase, Some(Phase::Paused | Phase::Hibernated)) => {
-            (old.status.as_str(), old.reason.as_str(), old.message.clone())
-        }
-        (Some(Ok(drills)), _) => {
-            let Finding { standing, message } = worst_finding(drills, &after, old, now);
-            (standing.status(), standing.reason(), message)
-        }
+    let changed = before.changed(RESTORE_PROVEN).filter(|_| moved.is_empty());
+    let is_idle =
+        |status: &ClusterStatus| matches!(status.phase, Some(Phase::Paused | Phase::Hibernated));
+    let drills = match &state.wanted {
+        None => return,
+        Some(Err(problem)) => return draft.add([Problem::new(Reason::InvalidSchedule, problem)]),
+        // No drill runs in these phases.
+        _ if changed.is_some() && is_idle(after) => return draft.keep(before, RESTORE_PROVEN),
+        Some(Ok(drills)) => drills,
     };
-    after.conditions.push(Condition {
-        type_: condition::RESTORE_PROVEN.into(),
-        status: status.into(),
-        reason: reason.into(),
-        message,
-        observed_generation: after.observed_generation,
-        last_transition_time: since(condition::RESTORE_PROVEN, status, &before.conditions, now),
-    });
-    after
-}
-
-/// What the drills from one store have shown, ordered from worst to best.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Standing {
-    /// A drill has failed, and none has passed since.
-    Failed,
-    /// Two scheduled times have passed without proof.
-    Overdue,
-    /// The last successful drill took longer than `rto`.
-    TooSlow,
-    /// No drill has decided anything yet.
-    NoDrillYet,
-    /// A recent drill has restored the data in time.
-    Proven,
-}
-
-impl Standing {
-    fn status(self) -> &'static str {
-        match self {
-            Self::Failed | Self::Overdue | Self::TooSlow => status::FALSE,
-            Self::NoDrillYet => status::UNKNOWN,
-            Self::Proven => status::TRUE,
-        }
-    }
-
-    fn reason(self) -> &'static str {
-        match self {
-            Self::Failed => reason::DRILL_FAILED,
-            Self::Overdue => reason::DRILL_OVERDUE,
-            Self::TooSlow => reason::TOO_SLOW,
-            Self::NoDrillYet => reason::NO_DRILL_YET,
-            Self::Proven => reason::PROVEN,
-        }
-    }
-}
-
-/// What the condition would say about one store.
-struct Finding {
-    standing: Standing,
-    message: String,
-}
-
-/// The worst finding of all stores. Of two equally bad ones, that of the first store counts.
-fn worst_finding(
-    drills: &Drills,
-    after: &ClusterStatus,
-    old: Option<&Condition>,
-    now: Timestamp,
-) -> Finding {
-    let resumed = last_resumed(after);
+    // The wait for proof starts again after a pause, a hibernation or an outage.
+    let has_resumed = is_idle(before) || before.serves() != after.serves();
+    let resumed =
+        if has_resumed { Some(now) } else { before.changed(PAUSED).max(before.changed(AVAILABLE)) };
+    // Becoming overdue changes the condition's time, which must not start the wait again.
+    let was_overdue = changed.is_some() && before.problem(Reason::DrillOverdue).is_some();
     let findings = drills.stores.iter().map(|store| {
         let row = after.drills.iter().find(|row| row.store == *store).cloned().unwrap_or_default();
-        let mut found = finding(drills, &row, is_overdue(drills, &row, old, resumed, now));
-        if *store != FIRST {
-            found.message.insert_str(0, "for the second store (spec.backup.copy): ");
-        }
-        found
+        let proven = row.last_proven.as_ref().map(|time| time.0);
+        let is_overdue = proven.is_none() && was_overdue
+            || is_overdue(drills, &row, proven.or(changed).max(resumed), now);
+        let (reason, message) = finding(drills, &row, is_overdue);
+        (
+            reason,
+            if *store == FIRST {
+                message
+            } else {
+                format!("for the second store (spec.backup.copy): {message}")
+            },
+        )
     });
-    let worst = findings.min_by_key(|found| found.standing);
-    worst.unwrap_or(Finding { standing: Standing::NoDrillYet, message: String::new() })
+    let worst = findings.min_by_key(|(reason, _)| WORST_FIRST.iter().position(|it| it == reason));
+    let (reason, message) = worst.unwrap_or((Reason::NoDrillYet, String::new()));
+    draft.add((reason != Reason::Proven).then(|| Problem::new(reason, &message)));
+    draft.state(RESTORE_PROVEN, TRUE, reason, message);
 }
 
-/// The wait for proof starts again after a pause, a hibernation or an outage.
-fn last_resumed(after: &ClusterStatus) -> Option<Timestamp> {
-    let types = [condition::PAUSED, condition::AVAILABLE];
-    let conditions = after.conditions.iter().filter(|it| types.contains(&&*it.type_));
-    conditions.map(|it| it.last_transition_time.0).max()
-}
+const WORST_FIRST: [Reason; 5] = [
+    Reason::DrillFailed,
+    Reason::DrillOverdue,
+    Reason::TooSlow,
+    Reason::NoDrillYet,
+    Reason::Proven,
+];
 
-/// Whether two scheduled times have passed without proof. `old` is the previous condition `RestoreProven`.
+/// Whether two scheduled times have passed without proof.
 fn is_overdue(
     drills: &Drills,
     row: &DrillStatus,
-    old: Option<&Condition>,
-    resumed: Option<Timestamp>,
+    waiting_since: Option<Timestamp>,
     now: Timestamp,
 ) -> bool {
-    let waiting_since = match (&row.last_proven, old) {
-        (Some(Time(proven)), _) => Some(*proven),
-        // Becoming overdue changes the condition's time, which must not start the wait again.
-        (None, Some(old)) if old.reason == reason::DRILL_OVERDUE => return true,
-        (None, Some(old)) => Some(old.last_transition_time.0),
-        (None, None) => None,
-    };
     let next = |time: Timestamp| drills.schedule.next_after(time);
-    let Some(second_due) = waiting_since.max(resumed).and_then(next).and_then(next) else {
-        return false;
-    };
+    let Some(second_due) = waiting_since.and_then(next).and_then(next) else { return false };
     let has_second_ended = row.time.as_ref().is_some_and(|Time(started)| *started >= second_due);
     // The second drill needs time to run.
     let grace = if has_second_ended { SignedDuration::ZERO } else { RETRY };
     now.duration_since(second_due) > grace
 }
 
-fn finding(drills: &Drills, row: &DrillStatus, is_overdue: bool) -> Finding {
-    if let Some(failure) = &row.failure {
-        return Finding { standing: Standing::Failed, message: failure.clone() };
-    }
+/// What the drills from one store have shown.
+fn finding(drills: &Drills, row: &DrillStatus, is_overdue: bool) -> (Reason, String) {
     let is_undecided = row.result == DrillResult::Undecided.as_str();
     let undecided = if is_undecided {
         format!("; the last drill decided nothing: {}", row.message)
@@ -286,22 +222,25 @@ fn finding(drills: &Drills, row: &DrillStatus, is_overdue: bool) -> Finding {
         .last_proven
         .as_ref()
         .map(|Time(time)| format!("a drill restored the data in {took} at {time}"));
-    if is_overdue {
-        let last = proof.unwrap_or_else(|| "no drill has succeeded yet".into());
-        let message = format!("two scheduled drills have passed without proof; {last}{undecided}");
-        return Finding { standing: Standing::Overdue, message };
-    }
-    let Some(proof) = proof else {
-        let message = format!("waiting for the first drill{undecided}");
-        return Finding { standing: Standing::NoDrillYet, message };
-    };
-    match drills.rto {
-        Some(rto) if row.restore_seconds > Some(rto.as_secs_f64()) => {
-            let message = format!("{proof}, but rto is {rto:#}{undecided}");
-            Finding { standing: Standing::TooSlow, message }
+    let (reason, message) = match (&row.failure, proof, drills.rto) {
+        (Some(failure), ..) => return (Reason::DrillFailed, failure.clone()),
+        (_, proof, _) if is_overdue => {
+            let last = proof.unwrap_or_else(|| "no drill has succeeded yet".into());
+            (
+                Reason::DrillOverdue,
+                format!("two scheduled drills have passed without proof; {last}"),
+            )
         }
-        _ => Finding { standing: Standing::Proven, message: format!("{proof}{undecided}") },
-    }
+        (_, None, _) => (
+            Reason::NoDrillYet,
+            "waiting for the first drill, a test restore that the operator runs by itself".into(),
+        ),
+        (_, Some(proof), Some(rto)) if row.restore_seconds > Some(rto.as_secs_f64()) => {
+            (Reason::TooSlow, format!("{proof}, but rto is {rto:#}"))
+        }
+        (_, Some(proof), _) => (Reason::Proven, proof),
+    };
+    (reason, message + &undecided)
 }
 
 /// The drills that this status records for the first time.

@@ -9,113 +9,84 @@ mod other_data;
 #[cfg(test)]
 mod tests;
 
-use api::decisions::restored_spec::{first_store, second_store};
+use api::decisions::render::Draft;
 use api::init_protocol::drill;
 use api::names::annotations;
-use api::names::condition::{LATER_DATA, reason, status};
-use api::resources::status::{ClusterStatus, LaterRecord, Question};
-use api::resources::{Cluster, EtcdRestore};
+use api::names::condition::LATER_DATA;
+use api::names::reason::Reason;
+use api::resources::Cluster;
+use api::resources::status::{LaterRecord, Problem, Question};
 use api::sidecar_protocol::later_data::{Comparison, LaterArchive};
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::{Resource, ResourceExt};
-use serde_json::json;
+use kube::ResourceExt;
 
-pub use self::other_data::{
-    ask_to_decline, decline_question, is_just_declined, last_question, other_data_message,
-};
-use crate::k8s::events::ClusterEvent;
+pub use self::other_data::{is_just_declined, other_data};
 use crate::observe::backups::later_data::LaterData;
 use crate::spec::origin::uid_in;
 use crate::spec::{in_place, origin, question, source};
-use crate::status::conditions::since;
 
 const NOT_COMPARED: &str =
     "whether the backups hold newer data from a deleted Cluster of this name";
 /// Keeps the message short if a name had many clusters.
 const MOST_NAMED: usize = 3;
 
-/// Status, reason and message.
-type Finding = (&'static str, &'static str, String);
-
-/// The condition for a cluster that has not served yet. Only a backup or volumes can turn out to be older than the stores.
-pub fn of_new_cluster(cluster: &Cluster, now: Timestamp) -> Option<Condition> {
-    let spec = &cluster.spec;
-    let has_source = spec.restore.is_some()
-        || spec.backup.is_some()
-            && (source::choice(cluster).is_some() || origin::predecessor(cluster).is_some());
-    let is_wanted = has_source && !origin::is_acknowledged(cluster);
-    is_wanted.then(|| condition(cluster, not_compared(None), now))
-}
-
-/// This status with the condition, and with its question added. `revision` is that of the members, if they have a quorum.
-#[must_use]
-pub fn with_later_data(
-    mut after: ClusterStatus,
+/// Adds the problem, if there is one. `revision` is that of the members, if they have a quorum.
+pub fn find(
+    draft: &mut Draft,
     cluster: &Cluster,
     has_served: bool,
     revision: Option<i64>,
     found: &LaterData,
-    now: Timestamp,
-) -> ClusterStatus {
+) {
+    let (after, before) = (&mut draft.status, &cluster.status.clone().unwrap_or_default());
     let mut named = after.records_mut().later_data.take();
-    let Some(open) = origin::open_condition(cluster) else {
-        if !has_served && !after.served {
-            after.conditions.extend(of_new_cluster(cluster, now));
-        } else if let Some((message, asked)) =
-            other_data::report(cluster, found.other_data.as_deref())
-        {
-            ask_to_decline(&mut after, asked);
-            after.conditions.push(condition(
-                cluster,
-                (status::TRUE, reason::OTHER_DATA, message),
-                now,
-            ));
-        }
-        return after;
-    };
-    if origin::predecessor(cluster).is_some() && after.last_restore.is_none() {
+    let is_new = !has_served && !after.served;
+    if !origin::is_comparing(cluster) && !is_new {
+        after.records_mut().is_comparing = false;
+        return other_data::find(draft, cluster, found);
+    }
+    if origin::is_comparing(cluster)
+        && origin::predecessor(cluster).is_some()
+        && after.last_restore.is_none()
+    {
         // Only the first revision shows how old the volumes are, since clients soon add more.
         after.highest_revision = after.highest_revision.or(revision);
     }
-    if named.as_ref().is_some_and(|named| is_restored(cluster, named)) {
-        return after;
-    }
-    let unchanged = Condition { observed_generation: cluster.metadata.generation, ..open.clone() };
-    let is_reported = open.status == status::TRUE;
-    let mut asked = None;
-    let new = match &found.stores {
-        None => Some(unchanged),
-        Some(_) if is_reported && found.origin.is_none() => Some(unchanged),
-        Some(stores) => match finding(cluster, found, stores.as_ref()) {
-            Some(finding) if finding.0 == status::TRUE => {
-                let later = stores.as_ref().map_or_default(|it| undeclined(cluster, it));
-                named = later.first().map(record);
-                let records: Vec<_> = later.iter().take(MOST_NAMED).map(record).collect();
-                asked = Some(ignore_question(cluster, finding.1, &records));
-                Some(condition(cluster, finding, now))
-            }
-            _ if is_reported => Some(unchanged),
-            finding => finding.map(|finding| condition(cluster, finding, now)),
-        },
+    let reported = before.problem(Reason::LaterBackups);
+    let stores = found.stores.as_ref().filter(|_| reported.is_none() || found.origin.is_some());
+    let new = stores.and_then(|stores| finding(cluster, found, stores.as_ref()));
+    let problem = match (new, reported) {
+        _ if !origin::is_comparing(cluster) => {
+            source::needs_comparison(cluster).then(|| not_compared(None))
+        }
+        _ if named.as_ref().is_some_and(|named| is_restored(cluster, named)) => None,
+        (Some(later), _) if later.reason == Reason::LaterBackups => {
+            let archives =
+                stores.and_then(|it| it.as_ref().ok()).map_or_default(|it| undeclined(cluster, it));
+            named = archives.first().map(record);
+            Some(later)
+        }
+        (_, Some(reported)) => {
+            let asked = question::published(cluster, annotations::IGNORE_LATER_DATA).cloned();
+            // An earlier release has reported the data without a question.
+            let asked = asked.unwrap_or_else(|| {
+                let lost = named.as_ref().map_or("a previous Cluster".into(), |it| {
+                    question::earlier_data(&it.cluster_uid, it.revision.unsigned_abs(), None)
+                });
+                ignore_question(cluster, &[format!("the stored writes of {lost}")])
+            });
+            Some(Problem::new(reported.reason, &reported.message).asking(Some(asked)))
+        }
+        (new, None) if stores.is_some() => new,
+        _ => Some(
+            before
+                .problem_of(LATER_DATA)
+                .map_or_else(|| not_compared(None), |it| Problem::new(it.reason, &it.message)),
+        ),
     };
-    if let Some(reported) = new.as_ref().filter(|it| it.status == status::TRUE) {
-        let last = || question::published(cluster, annotations::IGNORE_LATER_DATA).cloned();
-        // An earlier release has reported the data without a question.
-        let from_record = || ignore_question(cluster, &reported.reason, named.as_slice());
-        after.records_mut().questions.push(asked.or_else(last).unwrap_or_else(from_record));
-    }
-    after.conditions.extend(new);
-    after.records_mut().later_data = named;
-    after
-}
-
-/// The Event for later data that was just found.
-pub fn event(before: &ClusterStatus, after: &ClusterStatus) -> Option<ClusterEvent> {
-    let is_true = |it: &&Condition| it.type_ == LATER_DATA && it.status == status::TRUE;
-    let note = after.conditions.iter().find(is_true)?.message.clone();
-    let is_new = !before.conditions.iter().any(|it| is_true(&it));
-    is_new.then_some(ClusterEvent { warning: true, reason: LATER_DATA, note, pod: None })
+    let records = after.records_mut();
+    (records.is_comparing, records.later_data) =
+        (problem.is_some(), named.filter(|_| problem.is_some()));
+    draft.add(problem);
 }
 
 /// Whether the user has restored all of the data that the condition names first.
@@ -137,7 +108,7 @@ fn finding(
     cluster: &Cluster,
     found: &LaterData,
     stores: Result<&Comparison, &String>,
-) -> Option<Finding> {
+) -> Option<Problem> {
     // A cluster starts empty only beside empty stores, or after an answer.
     if found.origin.as_ref().is_some_and(|it| it.backup.is_none() && it.cluster_uid.is_none()) {
         return None;
@@ -146,8 +117,8 @@ fn finding(
         Ok(stores) => stores,
         Err(why) => return Some(not_compared(Some(why))),
     };
-    if let Some(message) = in_stores(cluster, found, &undeclined(cluster, stores)) {
-        return Some((status::TRUE, reason::LATER_BACKUPS, message));
+    if let Some(later) = in_stores(cluster, found, &undeclined(cluster, stores)) {
+        return Some(later);
     }
     let why = stores.unlisted.as_ref()?;
     Some(not_compared(Some(&format!("the copy cannot be listed: {why}"))))
@@ -160,7 +131,7 @@ fn undeclined(cluster: &Cluster, stores: &Comparison) -> Vec<LaterArchive> {
     stores.later.iter().filter(is_open).cloned().collect()
 }
 
-fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Option<String> {
+fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Option<Problem> {
     let newest = later.first()?;
     let start = match &found.origin {
         None => "this cluster may lack data".to_owned(),
@@ -169,61 +140,36 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
         }
         Some(origin) => format!("this cluster took over volumes at revision {}", origin.revision),
     };
-    let describe = |it: &LaterArchive| {
-        let store = if it.store == drill::COPY { "the copy" } else { "the store" };
-        format!("(UID {}, revision {}, in {store})", it.cluster_uid, it.revision)
-    };
-    let name = cluster.name_any();
-    let mut parts = vec![format!(
-        "{start}, but the backups hold newer data from a previous Cluster {name} {}",
-        describe(newest)
-    )];
-    let command = restore_command(cluster, newest);
-    parts.push(format!("to restore it, after a backup of the present data: `{command}`"));
-    parts.push(how_to_ignore(cluster));
-    parts.extend(newest.obstacle.iter().map(|why| format!("it cannot be read as it is: {why}")));
-    let others = later.iter().take(MOST_NAMED).skip(1);
-    parts.extend(
-        others.map(|it| format!("there is also newer data from another one {}", describe(it))),
+    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let remedy = newest.obstacle.as_ref().map_or_else(
+        || {
+            let from = if newest.store == drill::COPY { " --from-copy" } else { "" };
+            format!(
+                "restore it with `kubectl etcd restore {name} -n {namespace} --uid {}{from}`",
+                newest.cluster_uid
+            )
+        },
+        |why| format!("it cannot be read as it is: {why}"),
     );
-    Some(parts.join("; "))
-}
-
-/// Creates an `EtcdRestore` of the archive's newest data, with its change log.
-fn restore_command(cluster: &Cluster, later: &LaterArchive) -> String {
-    let name = cluster.name_any();
-    let policy = cluster.spec.backup.clone().unwrap_or_default();
-    let copy = second_store(&name, &policy).filter(|_| later.store == drill::COPY);
-    let mut location = copy.unwrap_or_else(|| first_store(&name, &policy));
-    location.uid = Some(later.cluster_uid.clone());
-    let request = json!({
-        "apiVersion": EtcdRestore::api_version(&()),
-        "kind": EtcdRestore::kind(&()),
-        "metadata": {"generateName": format!("{name}-later-")},
-        "spec": {"clusterName": name, "clusterUid": cluster.uid(), "location": location},
-    });
-    let request = request.to_string();
-    // Only a NUL cannot be quoted, and JSON escapes it.
-    let request = shlex::try_quote(&request).unwrap_or_default();
-    format!("echo {request} | kubectl -n {} create -f -", cluster.namespace().unwrap_or_default())
-}
-
-fn how_to_ignore(cluster: &Cluster) -> String {
-    format!("to keep the present data, run {}", question::command(cluster))
-}
-
-/// Asks whether the cluster does without the `stored` data.
-fn ignore_question(cluster: &Cluster, reason: &str, stored: &[LaterRecord]) -> Question {
-    let in_stores = stored.iter().map(|it| {
+    let message = format!(
+        "{start}, but the backups hold newer data from a previous Cluster {name} (UID {}, revision {}): {remedy}; to keep \
+         the present data, run {}",
+        newest.cluster_uid,
+        newest.revision,
+        question::command(cluster)
+    );
+    let describe = |it: &LaterArchive| {
         format!(
-            "the stored writes of the cluster with UID {} up to revision {}",
-            it.cluster_uid, it.revision
+            "the stored writes of {}",
+            question::earlier_data(&it.cluster_uid, it.revision, it.last_backup.as_ref())
         )
-    });
-    let mut lost: Vec<_> = in_stores.collect();
-    if lost.is_empty() {
-        lost.push("the later data that the condition LaterData names".into());
-    }
+    };
+    let lost: Vec<_> = later.iter().take(MOST_NAMED).map(describe).collect();
+    Some(Problem::new(Reason::LaterBackups, message).asking(Some(ignore_question(cluster, &lost))))
+}
+
+/// Asks whether the cluster does without the `lost` data.
+fn ignore_question(cluster: &Cluster, lost: &[String]) -> Question {
     let ignore = question::choice(
         annotations::IGNORE_LATER_DATA,
         cluster.uid().unwrap_or_default(),
@@ -231,29 +177,16 @@ fn ignore_question(cluster: &Cluster, reason: &str, stored: &[LaterRecord]) -> Q
         lost.join("; "),
     );
     let problem = format!(
-        "a previous Cluster {} may have left newer data than this one has; the condition LaterData says how to get \
-         it back",
+        "a previous Cluster {} may have left newer data than this one has; `kubectl etcd status` says how to get it back",
         cluster.name_any()
     );
-    question::question(reason, problem, vec![ignore])
+    question::question(problem, vec![ignore])
 }
 
-fn not_compared(why: Option<&str>) -> Finding {
+fn not_compared(why: Option<&str>) -> Problem {
     let message = why.map_or_else(
         || format!("checking {NOT_COMPARED}"),
         |why| format!("cannot check {NOT_COMPARED}: {why}"),
     );
-    (status::UNKNOWN, reason::NOT_COMPARED, message)
-}
-
-fn condition(cluster: &Cluster, (status, reason, message): Finding, now: Timestamp) -> Condition {
-    let before = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
-    Condition {
-        type_: LATER_DATA.into(),
-        status: status.into(),
-        reason: reason.into(),
-        message,
-        observed_generation: cluster.metadata.generation,
-        last_transition_time: since(LATER_DATA, status, before, now),
-    }
+    Problem::new(Reason::NotCompared, message)
 }

@@ -4,11 +4,13 @@
 
 use api::init_protocol::restore_report::RestoreReport;
 use api::names::annotations::ACKNOWLEDGE_LOSS;
-use api::names::condition::{WRITES_LOST, reason::LOSS_UNACKNOWLEDGED, status::TRUE};
+use api::names::reason::Reason;
 use api::resources::Cluster;
-use api::resources::status::{ClusterStatus, DroppedChanges, LostChanges, Records, SeenRevision};
+use api::resources::status::{
+    ClusterStatus, DroppedChanges, LostChanges, Problem, Records, SeenRevision,
+};
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
 use crate::observe::backups::restore_kind::RestoreKind;
@@ -100,7 +102,7 @@ impl<'a> Loss<'a> {
     }
 }
 
-/// Adds the condition `WritesLost` and its question until the recorded loss is acknowledged, and then forgets the loss.
+/// Adds the recorded loss as a problem until it is acknowledged, and then forgets the loss.
 pub fn ask_to_acknowledge(status: &mut ClusterStatus, cluster: &Cluster, now: Timestamp) {
     let records = status.records_mut();
     let Some((time, problem)) = describe(records) else { return };
@@ -112,22 +114,14 @@ pub fn ask_to_acknowledge(status: &mut ClusterStatus, cluster: &Cluster, now: Ti
     );
     let command = question::command(cluster);
     let message = format!("{problem}; check what your applications have lost, then run {command}");
-    let asked = question::question(LOSS_UNACKNOWLEDGED, problem, vec![choice]);
+    let asked = question::question(problem, vec![choice]);
     let is_open = records.loss_unacknowledged || now.duration_since(time) < EARLIER_WARNING;
     records.loss_unacknowledged = is_open && !asked.is_answered(cluster.annotations());
     if !records.loss_unacknowledged {
         (records.lost_changes, records.dropped_changes) = (None, None);
         return;
     }
-    records.questions.push(asked);
-    status.conditions.push(Condition {
-        type_: WRITES_LOST.into(),
-        status: TRUE.into(),
-        reason: LOSS_UNACKNOWLEDGED.into(),
-        message,
-        last_transition_time: Time(time),
-        observed_generation: cluster.metadata.generation,
-    });
+    status.problems.push(Problem::new(Reason::LossUnacknowledged, message).asking(Some(asked)));
 }
 
 /// The time of the last recovery with a loss, and what is lost.
@@ -154,10 +148,8 @@ mod tests {
             json!({"name": "kv", "uid": "u-1", "annotations": {ACKNOWLEDGE_LOSS: answer}});
         let cluster = from_value(json!({"metadata": metadata, "spec": {"size": 1}})).unwrap();
         let mut status: ClusterStatus = from_value(json!({"records": records})).unwrap();
-        status.records_mut().questions.clear();
         let now = RECOVERED.parse::<Timestamp>().unwrap() + SignedDuration::from_hours(hours);
         ask_to_acknowledge(&mut status, &cluster, now);
-        assert_eq!(status.conditions.len(), status.records().questions.len());
         status
     }
 
@@ -171,22 +163,22 @@ mod tests {
 
     #[test]
     fn a_loss_needs_attention_until_this_very_loss_is_acknowledged() {
-        assert!(after(&json!({}), "", 0).conditions.is_empty());
+        assert!(after(&json!({}), "", 0).problems.is_empty());
         for other in ["", "u-1", "u-0:2026-11-24T03:00:00Z", "u-1:2026-11-20T03:00:00Z"] {
-            let message = &after(&lost(true), other, 1_000).conditions[0].message;
+            let message = &after(&lost(true), other, 1_000).problems[0].message;
             assert!(message.contains("after revision 2, up to at least 40"), "{message}");
         }
-        let asked = after(&lost(true), "", 1).records().questions;
-        let answered = after(&lost(true), &asked[0].choices[0].annotations[ACKNOWLEDGE_LOSS], 1);
-        assert!(answered.conditions.is_empty());
+        let asked = after(&lost(true), "", 1).problems.remove(0).question.unwrap();
+        let answered = after(&lost(true), &asked.choices[0].annotations[ACKNOWLEDGE_LOSS], 1);
+        assert!(answered.problems.is_empty());
         let without_annotation = after(&json!(answered.records()), "", 2);
-        assert!(without_annotation.conditions.is_empty());
+        assert!(without_annotation.problems.is_empty());
     }
 
     #[test]
     fn a_loss_from_before_the_upgrade_is_asked_about_only_if_its_warning_had_not_ended() {
-        assert!(after(&lost(false), "", 24).conditions.is_empty());
+        assert!(after(&lost(false), "", 24).problems.is_empty());
         let upgraded = after(&lost(false), "", 23);
-        assert_eq!(after(&json!(upgraded.records()), "", 1_000).conditions.len(), 1);
+        assert_eq!(after(&json!(upgraded.records()), "", 1_000).problems.len(), 1);
     }
 }

@@ -57,12 +57,6 @@ pub fn ended(rows: Vec<MemberStatus>) -> Vec<MemberStatus> {
     rows.into_iter().map(stopped).collect()
 }
 
-/// The name of the member's row.
-pub fn member_name(current: &ClusterState, member: &Member) -> String {
-    let number = member.number;
-    number.map_or_else(|| restore::unmanaged_name(member.id), |number| current.name.member(number))
-}
-
 /// Says which labels of the member's pod were changed, and how to revert them.
 pub fn changed_labels(current: &ClusterState, number: u32) -> Option<String> {
     let (pod, uid) = (current.pods.get(&number)?, current.cluster.uid()?);
@@ -90,6 +84,12 @@ pub fn changed_labels(current: &ClusterState, number: u32) -> Option<String> {
     ))
 }
 
+/// The name of the member's row.
+fn member_name(current: &ClusterState, member: &Member) -> String {
+    let number = member.number;
+    number.map_or_else(|| restore::unmanaged_name(member.id), |number| current.name.member(number))
+}
+
 fn member_status(
     current: &ClusterState,
     member: &Member,
@@ -108,6 +108,7 @@ fn member_status(
     let health = if member.healthy { Health::Healthy } else { Health::Unhealthy };
     let status = current.etcd.status_of(member);
     let size = status.and_then(|status| i64::try_from(status.db_size).ok());
+    let size = reported_size(size, earlier.and_then(|row| row.db_size_bytes));
     let in_use = status.and_then(|status| i64::try_from(status.db_size_in_use).ok());
     let trouble = trouble(current, member.number, member.learner).filter(|_| !member.healthy);
     let message = (!member.healthy).then(|| trouble.as_deref().unwrap_or(STARTS).to_owned());
@@ -121,11 +122,14 @@ fn member_status(
         version: status
             .map(|status| status.version.clone())
             .or_else(|| earlier.and_then(|row| row.version.clone())),
-        db_size_bytes: reported_size(size, earlier.and_then(|row| row.db_size_bytes)),
+        db_size_bytes: size,
+        // The two sizes are not updated at the same time.
         db_size_in_use_bytes: reported_size(
             in_use,
             earlier.and_then(|row| row.db_size_in_use_bytes),
-        ),
+        )
+        .min(size),
+        surviving_revision: None,
         raft_lag: status.and_then(|status| lag(status.raft_applied_index, leaders_index(current)?)),
         node: node(current, member.number).or_else(|| earlier.and_then(|row| row.node.clone())),
         address: address(current, member.number)
@@ -139,6 +143,9 @@ fn without_quorum(current: &ClusterState, row: &MemberStatus, now: Timestamp) ->
     let number = current.name.number(&row.name);
     let mut after = row.clone();
     after.health = Health::Unhealthy;
+    after.role = if row.role == Role::Leader { Role::Follower } else { row.role };
+    after.surviving_revision =
+        number.and_then(|it| Some(current.observed.leaderless.get(&it)?.revision));
     let trouble = trouble(current, number, false);
     after.message = Some(trouble.as_deref().unwrap_or(STARTS).to_owned());
     let error = trouble.as_deref().filter(|_| !restarts_as_planned(current, number));

@@ -2,6 +2,11 @@
 
 use planner::PodRefusal;
 
+use crate::error::Error;
+
+/// The result of a reconcile's step; none if there was no step.
+pub type StepAttempt = Result<Option<StepOutcome>, Error>;
+
 /// The result of a step that did not fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepOutcome {

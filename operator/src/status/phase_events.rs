@@ -114,11 +114,7 @@ mod tests {
             phase: planner::Phase::Healing,
             message: "a step".into(),
             step: Some(step),
-            image_to_pull: None,
-            prospects: Vec::new(),
-            must_stay: [].into(),
-            question: None,
-            requeue: Requeue::Soon,
+            ..Plan::wait(planner::Phase::Running, Requeue::Soon, "")
         };
         let between =
             |pair: &[ClusterStatus]| event(&cluster, &Record::default(), &pair[0], &pair[1], &plan);

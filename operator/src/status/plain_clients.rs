@@ -1,7 +1,7 @@
 //! What the status says while TLS is being turned on or off. Pure.
 
-use api::names::{condition::TLS_READY, objects};
-use planner::{Phase, Plan, TlsMode, TlsModes};
+use api::names::objects;
+use planner::TlsMode;
 
 use crate::spec::Effective;
 
@@ -26,22 +26,4 @@ pub fn notice(cluster: &Effective) -> Option<String> {
             objects::connection(&cluster.name.name)
         )),
     }
-}
-
-/// Adds the notice if the planner has nothing to do. Between two passes, the cluster does not match its spec yet. During
-/// one, only `TLSReady` has the notice.
-#[must_use]
-pub fn with_plain_clients(mut plan: Plan, cluster: &Effective) -> Plan {
-    if plan.phase != Phase::Running {
-        return plan;
-    }
-    let progress = cluster.tls_progress;
-    let has_obstacle = cluster.problems.iter().any(|problem| problem.condition == TLS_READY);
-    if progress.modes != TlsModes::all(progress.wanted) && !has_obstacle {
-        plan.phase = Phase::Upgrading;
-    }
-    if let Some(notice) = notice(cluster) {
-        plan.message = format!("{}; {notice}", plan.message);
-    }
-    plan
 }

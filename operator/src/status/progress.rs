@@ -2,11 +2,13 @@
 
 use std::collections::HashMap;
 
-use api::names::condition::{AUTH_READY, reason};
+use api::decisions::render::holding_up;
+use api::names::condition::AUTH_READY;
 use api::names::objects;
+use api::names::reason::{Need, Rank, Reason};
+use api::resources::status::{ClusterStatus, Problem};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use planner::{
     Archive, MAX_LAG, Member, MemberPod, NodeState, OldMembers, OrderState, Phase, PodState,
@@ -14,39 +16,60 @@ use planner::{
 };
 
 use crate::k8s::containers::{RESTORE_CONTAINER, container};
-use crate::observe::progress_clock::{Attempt, Measure, Progress};
+use crate::observe::progress_clock::{Attempt, CauseKey, Measure, Progress, ProgressClock};
 use crate::resources::sidecar::container::COPY;
-use crate::status::causes::{Cause, Need, Situation};
 use crate::status::members::pod_is_ready;
+use crate::status::situation::Situation;
 
-/// What decides the conditions `Reconciling` and `Stalled`.
-#[derive(Default)]
-pub struct Findings {
-    /// What keeps the cluster from reaching its spec.
-    pub causes: Vec<Cause>,
-    /// How far it is.
-    pub progress: Progress,
-    /// What to look at if it makes no progress.
-    pub advice: String,
+/// Makes the problem that holds the cluster up need the user, once there has been no progress for ten minutes. Without a
+/// `situation` the cluster could not be read, and the earlier problems are assumed to go on.
+pub fn escalate(
+    problems: &mut [Problem],
+    situation: Option<&Situation<'_>>,
+    before: &ClusterStatus,
+    generation: Option<i64>,
+    clock: &mut ProgressClock,
+    now: Timestamp,
+) {
+    let stalled = holding_up(&before.problems)
+        .and_then(|index| before.problems.get(index))
+        .filter(|it| it.need == Need::User);
+    clock.resume(stalled.map(|it| (it.reason, before.observed_generation)));
+    let is_overdue = match situation {
+        Some(situation) => clock.note(progress(situation, problems), generation, now),
+        None => problems.first().is_some_and(|it| clock.note_unread(key(it), generation, now)),
+    };
+    let cause = holding_up(problems).and_then(|index| problems.get_mut(index));
+    if let Some(cause) = cause.filter(|it| is_overdue && it.need != Need::User) {
+        let advice = situation
+            .filter(|_| cause.need == Need::Work)
+            .map_or_default(|it| format!("; {}", advice(it)));
+        cause.message = format!("no progress for ten minutes: {}{advice}", cause.message);
+        (cause.need, cause.rank) = (Need::User, cause.rank.min(Rank::Members));
+    }
 }
 
-/// The findings of one reconcile, given the other conditions of the new status.
-pub fn findings(situation: &Situation<'_>, conditions: &[Condition], now: Timestamp) -> Findings {
-    let causes = situation.causes(conditions, now);
+fn key(problem: &Problem) -> CauseKey {
+    (problem.reason, problem.need == Need::User)
+}
+
+fn progress(situation: &Situation<'_>, problems: &[Problem]) -> Progress {
+    let causes = problems.iter().filter(|it| it.holds_up());
     // A wait that is as planned must not hide that something else is missing.
-    let is_only_waiting = causes.iter().all(|cause| cause.need != Need::Arrival);
+    let is_only_waiting = causes.clone().all(|cause| cause.need != Need::Arrival);
     let is_at_rest = situation.plan.phase == Phase::Hibernated || keeps_old_members(situation);
-    if causes.is_empty() || situation.plan.phase == Phase::Paused || is_at_rest && is_only_waiting {
-        return Findings { causes, ..Findings::default() };
+    if causes.clone().next().is_none()
+        || situation.plan.phase == Phase::Paused
+        || is_at_rest && is_only_waiting
+    {
+        return Progress::default();
     }
-    let mut attempts = attempts(situation);
+    let mut attempts = attempts(situation, problems);
     if awaits_deadline(&situation.plan.prospects) {
         // A value that never rises does not hold the clock.
         attempts.insert(Attempt::Deadline, (!is_only_waiting).then_some(0));
     }
-    let keys = causes.iter().map(Cause::key).collect();
-    let progress = Progress { causes: keys, measures: measures(situation), attempts };
-    Findings { causes, progress, advice: advice(situation) }
+    Progress { causes: causes.map(key).collect(), measures: measures(situation), attempts }
 }
 
 /// Whether an adoption has come as far as it may until the clients have moved.
@@ -108,7 +131,7 @@ fn measures(situation: &Situation<'_>) -> HashMap<Measure, usize> {
 
 /// The work that is running. Restores and backups abort themselves after five minutes without progress, and so do
 /// compactions and defragmentations after five minutes in all. Only a catch-up has to be measured.
-fn attempts(situation: &Situation<'_>) -> HashMap<Attempt, Option<u64>> {
+fn attempts(situation: &Situation<'_>, problems: &[Problem]) -> HashMap<Attempt, Option<u64>> {
     let (current, observed) = (situation.current, &situation.current.observed);
     // On a node that is down, a pod's status still says that its containers run.
     let is_reported = |number: &u32| {
@@ -119,7 +142,7 @@ fn attempts(situation: &Situation<'_>) -> HashMap<Attempt, Option<u64>> {
     let restores = pods.filter_map(|(_, pod)| running_container(pod, RESTORE_CONTAINER));
     let copies = situation.copying_pods.iter().filter_map(|pod| running_container(pod, COPY));
     let task = observed.space.running.map(|task| Attempt::Maintenance(task.since));
-    let limited = restores.chain(copies).chain(running_backup(situation)).chain(task);
+    let limited = restores.chain(copies).chain(running_backup(situation, problems)).chain(task);
 
     let received = situation.answers.repairs.replication.iter();
     let received = received.map(|(number, bytes)| (Attempt::Receiving(*number), Some(*bytes)));
@@ -139,11 +162,11 @@ fn running_container(pod: &Pod, name: &str) -> Option<Attempt> {
 }
 
 /// The ordered backup, while it runs or is queued behind another one that runs.
-fn running_backup(situation: &Situation<'_>) -> Option<Attempt> {
-    let (observed, sidecar) = (&situation.current.observed, situation.sidecar);
+fn running_backup(situation: &Situation<'_>, problems: &[Problem]) -> Option<Attempt> {
+    let (observed, sidecar) =
+        (&situation.current.observed, situation.backups.seen.status.as_deref());
     let failures = sidecar.and_then(|it| it.failing.as_ref()).map_or(0, |it| it.attempts);
-    let mut problems = situation.cluster.problems.iter();
-    let awaits_user = problems.any(|it| it.condition == AUTH_READY && it.reason == reason::WAITING);
+    let awaits_user = problems.iter().any(|it| it.reason == Reason::AuthWaiting);
     if awaits_user && situation.plan.phase == Phase::Running && sidecar?.running.is_some() {
         return Some(Attempt::Backup { order: AUTH_READY.to_owned(), failures });
     }

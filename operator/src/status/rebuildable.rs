@@ -9,13 +9,13 @@ use api::decisions::rebuild::{
     why_restore_is_unproven,
 };
 use api::decisions::recoverability::{Facts, gaps_in_stores};
-use api::names::condition::{LATER_DATA, REBUILDABLE, reason, status};
+use api::decisions::render::Draft;
+use api::names::condition::{LATER_DATA, REBUILDABLE, status::TRUE};
+use api::names::reason::Reason;
 use api::resources::ClusterSpec;
 use api::resources::spec::{IfNoBackup, PlainClients};
-use api::resources::status::ClusterStatus;
+use api::resources::status::{ClusterStatus, Problem};
 use api::sidecar_protocol::{Check, CheckResults, Report, StoreState, StoredBackup};
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::observe::backups::bucket_sites::Sites;
 use crate::observe::backups::later_data::LaterData;
@@ -23,88 +23,78 @@ use crate::observe::state::ClusterState;
 use crate::sidecar::state::BackupState;
 use crate::spec::modes::TlsProgress;
 use crate::spec::{rebuild, source};
-use crate::status::conditions::since;
-use crate::status::later_data::{
-    ask_to_decline, decline_question, is_just_declined, last_question, other_data_message,
-};
+use crate::status::later_data::{is_just_declined, other_data};
 
-/// This status with the condition, and with its question added.
-#[must_use]
-pub fn with_rebuildable(
-    mut after: ClusterStatus,
+/// Adds the forecast. It is a problem only if the spec asks for a rebuild, or if the user has to answer a question.
+pub fn find(
+    draft: &mut Draft,
     current: &ClusterState,
     backups: &BackupState,
     sites: Option<Sites>,
     later: &LaterData,
-    now: Timestamp,
-) -> ClusterStatus {
-    let cluster = &current.cluster;
+) {
+    let (cluster, after) = (&current.cluster, &mut draft.status);
+    let (before, generation) =
+        (cluster.status.clone().unwrap_or_default(), cluster.metadata.generation);
+    let was_true =
+        after.records_mut().rebuildable_generation.take().is_some_and(|it| Some(it) == generation);
     if !rebuild::is_forecast(&cluster.spec) || !after.served {
-        return after;
+        return;
     }
-    let before = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
-    let generation = cluster.metadata.generation;
-    let known =
-        before.iter().find(|it| it.type_ == REBUILDABLE && it.observed_generation == generation);
-    let was_true = known.is_some_and(|it| it.status == status::TRUE);
+    if let Some((service, sites)) = after.backup_service_status.as_mut().zip(sites) {
+        [service.site, service.copy_site] = sites;
+    }
+    let (spec, policy) = (cluster.effective_spec(), source::if_no_backup(cluster));
     let listed = backups.seen.backups.as_ref().map(|list| list.backups.as_slice());
-    let reads_copy = reads_copy(&cluster.effective_spec(), sites.unwrap_or_default());
-    let why_unproven = doubt_in_status(&after, reads_copy);
+    let reads_copy = reads_copy(&spec, sites.unwrap_or_default());
+    let why_unproven = doubt_in_status(after, reads_copy);
     // A restart of the operator must not change the status.
     let is_starting = (listed.is_none() || later.is_pending) && !is_just_declined(cluster);
-    if let Some(known) = known.filter(|_| is_starting && (why_unproven.is_none() || !was_true)) {
-        after.conditions.push(known.clone());
-        let asked = last_question(cluster, &known.reason).filter(|_| known.status == status::FALSE);
-        ask_to_decline(&mut after, asked);
-        return after;
+    let is_known =
+        before.observed_generation == generation && before.changed(REBUILDABLE).is_some();
+    if is_known && is_starting && (why_unproven.is_none() || !was_true) {
+        after.records_mut().rebuildable_generation = generation.filter(|_| was_true);
+        return draft.keep(&before, REBUILDABLE);
     }
     let is_own =
         |backup: &&StoredBackup| Some(&backup.cluster_uid) == cluster.metadata.uid.as_ref();
     let newest = listed.unwrap_or_default().iter().filter(is_own).find(|it| it.damaged.is_none());
-    let why_unproven =
-        why_unproven.or(sites.is_none().then_some("it is not known yet where the bucket is"));
-    let why_unproven =
-        why_unproven.or_else(|| missing_evidence(backups, newest, reads_copy, was_true));
-    let uncompared =
-        "the store is still being checked for backups of other clusters under this name";
-    let policy = source::if_no_backup(cluster);
-    let is_only_from_git = policy.is_some() && !has_command(&cluster.effective_spec());
-    let others = if is_only_from_git { &later.other_data } else { &later.export_obstacles };
-    let why_unproven = why_unproven.or(others.is_none().then_some(uncompared));
+    let others = later.obstacles(cluster);
+    let why_unproven = why_unproven
+        .or(sites.is_none().then_some("it is not known yet where the bucket is"))
+        .or_else(|| missing_evidence(backups, newest, reads_copy, was_true))
+        .or(others.is_none().then_some(
+            "the store is still being checked for backups of other clusters under this name",
+        ));
     let findings = findings(current, newest, policy.is_some());
-    let mut faults: Vec<_> = findings.iter().filter(|it| it.is_fault()).map(with_remedy).collect();
-    faults.extend(sites.and_then(lost_with_kubernetes).map(str::to_owned));
-    let others = others.as_deref().unwrap_or_default();
-    faults.extend(other_data_message(cluster, others));
-    ask_to_decline(&mut after, decline_question(cluster, others, reason::REBUILD_AT_RISK));
-    faults.extend(export_fault(backups));
-    let (status, reason, message) = if !faults.is_empty() {
-        let message = format!("a rebuild would fail or differ: {}", faults.join("; "));
-        (status::FALSE, reason::REBUILD_AT_RISK, message)
-    } else if let Some(why) = why_unproven {
-        (
-            status::UNKNOWN,
-            reason::NO_HEALTHY_BACKUP,
-            format!("a rebuild is not proven, because {why}"),
-        )
-    } else {
-        let mut parts = steps(&findings, policy.is_some());
-        parts.extend(caveats(&cluster.effective_spec(), policy, sites.unwrap_or_default()));
-        (status::TRUE, reason::SPEC_FITS_BACKUP, parts.join("; "))
+    let fault = (findings.iter().find(|it| it.is_fault()).map(with_remedy))
+        .or_else(|| sites.and_then(lost_with_kubernetes).map(str::to_owned))
+        .or_else(|| export_fault(backups));
+    let problem = other_data(cluster, others.unwrap_or_default(), Reason::RebuildAtRisk)
+        .or(fault.map(|why| {
+            Problem::new(
+                Reason::RebuildAtRisk,
+                format!("a rebuild from the backups would fail or differ: {why}"),
+            )
+        }))
+        .or(why_unproven.map(|why| {
+            Problem::new(
+                Reason::NoHealthyBackup,
+                format!(
+                    "it is not proven that the backups would recreate this cluster, because {why}"
+                ),
+            )
+        }));
+    let Some(problem) = problem else {
+        after.records_mut().rebuildable_generation = generation;
+        let mut parts = steps(&findings, policy.is_some(), sites.unwrap_or_default());
+        parts.extend(caveats(&spec, policy, sites.unwrap_or_default()));
+        return draft.state(REBUILDABLE, TRUE, Reason::SpecFitsBackup, parts.join("; "));
     };
-    // Only a promise can mislead about Git.
-    let scope = policy
-        .filter(|_| status == status::TRUE)
-        .map_or("", |_| "; this checks the live spec, not the one in Git");
-    after.conditions.push(Condition {
-        type_: REBUILDABLE.into(),
-        status: status.into(),
-        reason: reason.into(),
-        message: format!("{message}{scope}"),
-        observed_generation: generation,
-        last_transition_time: since(REBUILDABLE, status, before, now),
-    });
-    after
+    draft.state(REBUILDABLE, problem.status(), problem.reason, &problem.message);
+    draft.add(
+        Some(problem).filter(|it| rebuild::is_expected(&cluster.spec) || it.question.is_some()),
+    );
 }
 
 /// Only encrypted backups have a rebuild command.
@@ -118,14 +108,11 @@ fn reads_copy(spec: &ClusterSpec, sites @ [_, copy]: Sites) -> bool {
 }
 
 fn doubt_in_status(after: &ClusterStatus, reads_copy: bool) -> Option<&'static str> {
-    let has_later_data =
-        after.conditions.iter().any(|it| it.type_ == LATER_DATA && it.status == status::TRUE);
+    let has_later_data = after.problem_of(LATER_DATA).is_some_and(|it| it.status() == TRUE);
     why_restore_is_unproven(after)
         .or((reads_copy && !is_copied(after))
             .then_some("the second store (spec.backup.copy) is not up to date"))
-        .or(has_later_data.then_some(
-            "the backups may hold newer data than this cluster: follow the condition LaterData",
-        ))
+        .or(has_later_data.then_some("the backups may hold newer data than this cluster"))
 }
 
 fn export_fault(backups: &BackupState) -> Option<String> {
@@ -207,7 +194,7 @@ fn with_remedy(fault: &Finding) -> String {
     }
 }
 
-fn steps(findings: &[Finding], is_from_git: bool) -> Vec<String> {
+fn steps(findings: &[Finding], is_from_git: bool, sites: Sites) -> Vec<String> {
     let secrets = findings.iter().filter_map(Finding::secret);
     // A rebuild from Git gets the Secrets that its spec names from the secret manager.
     let (saved, own): (Vec<_>, Vec<_>) = secrets
@@ -217,7 +204,13 @@ fn steps(findings: &[Finding], is_from_git: bool) -> Vec<String> {
     } else {
         "etcd-backup-sidecar export brings back these Secrets"
     };
-    let mut parts = vec!["the newest backup would rebuild this cluster".to_owned()];
+    let unless = if sites.contains(&Some(Site::Outside)) {
+        ""
+    } else {
+        "if the bucket is outside this Kubernetes, "
+    };
+    let scope = if is_from_git { " from its live spec" } else { "" };
+    let mut parts = vec![format!("{unless}the newest backup would rebuild this cluster{scope}")];
     for (secrets, step) in [(own, "you must supply these Secrets again"), (saved, by_command)] {
         let names: Vec<_> = secrets.iter().map(|secret| secret.name.as_str()).collect();
         if !names.is_empty() {
@@ -232,10 +225,6 @@ fn steps(findings: &[Finding], is_from_git: bool) -> Vec<String> {
 
 fn caveats(spec: &ClusterSpec, policy: Option<IfNoBackup>, sites: Sites) -> Vec<String> {
     let all = [
-        (
-            !sites.contains(&Some(Site::Outside)),
-            "check that the bucket is outside this Kubernetes, since the operator cannot tell",
-        ),
         (
             sites.contains(&Some(Site::Inside)),
             "one bucket is in this Kubernetes, so you must recreate it first",

@@ -1,68 +1,71 @@
 //! The conditions `Recovering` and `Unrecoverable`, and the Events of restores. Both conditions appear
 //! with the first recovery and say afterwards how it ended.
 
-use api::names::condition::{self, reason, status};
-use api::resources::status::{ClusterStatus, RestoreCause};
+use api::decisions::render::Draft;
+use api::names::condition::status::{FALSE, TRUE};
+use api::names::condition::{RECOVERING, UNRECOVERABLE};
+use api::names::reason::Reason;
+use api::resources::status::RestoreCause;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use planner::{Phase, Plan, Record, RecordChange, Restore, Step};
 
 use crate::k8s::events::ClusterEvent;
+use crate::k8s::seconds;
 use crate::observe::pods::restore::report_of;
 use crate::observe::state::{ClusterState, without_service_labels};
-use crate::status::condition::ConditionValue;
 
-/// The conditions about a recovery. `now` is the status as it was written last.
-pub fn conditions(now: &ClusterStatus, plan: &Plan, before: &[Condition]) -> Vec<ConditionValue> {
-    [recovering(now, plan, before), unrecoverable(plan, before)].into_iter().flatten().collect()
-}
-
-fn recovering(now: &ClusterStatus, plan: &Plan, before: &[Condition]) -> Option<ConditionValue> {
-    let type_ = condition::RECOVERING;
-    let is_recorded = now.restore.as_ref().is_some_and(|it| it.cause == RestoreCause::Recovery);
+/// Adds the conditions about a recovery to a draft in this `phase`.
+pub fn find(draft: &mut Draft, plan: &Plan, phase: Phase, now: Timestamp) {
+    let status = draft.status.clone();
+    if status.conditions.iter().any(|it| it.type_ == UNRECOVERABLE) {
+        draft.state(
+            UNRECOVERABLE,
+            FALSE,
+            Reason::AsSpecified,
+            "the cluster is no longer waiting for a usable backup",
+        );
+    }
+    let is_recorded = status.restore.as_ref().is_some_and(|it| it.cause == RestoreCause::Recovery);
     // A restore in place may be given up while the members still run, and then nothing was recovered.
     let is_in_place = matches!(plan.step, Some(Step::SaveRecord(RecordChange::InPlace(_))))
-        || now.in_place_restores.last().is_some_and(|row| row.finished.is_none());
-    if is_recorded || plan.phase == Phase::Recovering && !is_in_place {
-        return Some((type_, status::TRUE, reason::RESTORING, plan.message.clone()));
+        || status.in_place_restores.last().is_some_and(|row| row.finished.is_none());
+    let since = &mut draft.status.records_mut().recovering_since;
+    if is_recorded || phase == Phase::Recovering && !is_in_place {
+        since.get_or_insert(seconds(now));
+        return draft.state(
+            RECOVERING,
+            TRUE,
+            Reason::Restoring,
+            status.message.unwrap_or_default(),
+        );
     }
-    let old = before.iter().find(|other| other.type_ == type_)?;
-    if old.status == status::FALSE {
-        let known = [reason::RESTORED, reason::QUORUM_BACK].into_iter();
-        let reason = known.into_iter().find(|known| *known == old.reason)?;
-        return Some((type_, status::FALSE, reason, old.message.clone()));
-    }
+    let Some(began) = since.take() else { return draft.keep(&status, RECOVERING) };
     // The last restore is this recovery, unless the recovery was cancelled.
-    let restored = now.last_restore.as_ref().filter(|last| last.cause == RestoreCause::Recovery);
+    let restored = status.last_restore.filter(|last| last.cause == RestoreCause::Recovery);
     let restored = restored.filter(|last| match &plan.step {
         Some(Step::FinishRestore { .. }) => true,
         Some(Step::SaveRecord(RecordChange::RecoveryCancelled)) => false,
         // The reconcile that ended the restore did not write the condition.
-        _ => last.time.0 >= old.last_transition_time.0,
+        _ => last.time.0 >= began.0,
     });
-    if let Some(message) = restored.and_then(|last| last.message.clone()) {
-        return Some((type_, status::FALSE, reason::RESTORED, message));
+    match restored.and_then(|last| last.message) {
+        Some(message) => draft.state(RECOVERING, FALSE, Reason::Restored, message),
+        None => draft.state(
+            RECOVERING,
+            FALSE,
+            Reason::QuorumBack,
+            "the quorum returned on its own, and nothing was restored",
+        ),
     }
-    let why = "the quorum returned on its own, and nothing was restored";
-    Some((type_, status::FALSE, reason::QUORUM_BACK, why.into()))
-}
-
-fn unrecoverable(plan: &Plan, before: &[Condition]) -> Option<ConditionValue> {
-    let type_ = condition::UNRECOVERABLE;
-    if plan.phase == Phase::Unrecoverable {
-        return Some((type_, status::TRUE, reason::NO_USABLE_BACKUP, plan.message.clone()));
-    }
-    before.iter().find(|other| other.type_ == type_)?;
-    let why = "the cluster is no longer waiting for a usable backup";
-    Some((type_, status::FALSE, reason::AS_SPECIFIED, why.into()))
 }
 
 /// The message of a paused cluster with restored members that no Service leads to yet.
-pub fn unreachable_members(current: &ClusterState, plan: &Plan) -> Option<String> {
+pub fn unreachable_members(current: &ClusterState) -> Option<String> {
     let pods = without_service_labels(&current.cluster, &current.pods);
     let names: Vec<String> = pods.map(|pod| pod.name_any()).collect();
-    (plan.phase == Phase::Paused && !names.is_empty()).then(|| {
+    (!names.is_empty()).then(|| {
         let names = names.join(", ");
         format!("clients cannot reach the restored member {names} while the cluster is paused: set spec.paused to false")
     })
@@ -118,7 +121,7 @@ mod tests {
     use std::sync::Arc;
 
     use api::names::labels;
-    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+    use api::resources::status::ClusterStatus;
     use planner::{BackupRef, Requeue};
 
     use super::*;
@@ -130,24 +133,29 @@ mod tests {
             phase,
             message: "why".into(),
             step: None,
-            image_to_pull: None,
-            prospects: Vec::new(),
-            must_stay: [].into(),
-            question: None,
-            requeue: Requeue::Soon,
+            ..Plan::wait(planner::Phase::Running, Requeue::Soon, "")
         }
     }
 
-    fn condition(type_: &str, status: &str, reason: &str) -> Condition {
-        Condition {
-            type_: type_.into(),
-            status: status.into(),
-            reason: reason.into(),
-            message: "old".into(),
-            observed_generation: None,
-            last_transition_time: Time("2026-11-24T03:00:09Z".parse().unwrap()),
-        }
+    /// The status after a reconcile of one with this condition, which an earlier release has written.
+    fn after(
+        status: &ClusterStatus,
+        plan: &Plan,
+        (type_, value, reason): (&str, &str, &str),
+    ) -> Vec<String> {
+        let mut stored = serde_json::json!(status);
+        stored["conditions"] = serde_json::json!([{"type": type_, "status": value, "reason": reason, "message": "old",
+            "lastTransitionTime": "2026-11-24T03:00:09Z"}]);
+        let (mut draft, now) =
+            (Draft::new(serde_json::from_value(stored).unwrap()), Timestamp::UNIX_EPOCH);
+        find(&mut draft, plan, plan.phase, now);
+        let all = api::decisions::render::render(draft, 0, now).conditions;
+        all.iter()
+            .map(|it| format!("{}={} {}: {}", it.type_, it.status, it.reason, it.message))
+            .collect()
     }
+
+    const RUNNING: (&str, &str, &str) = (RECOVERING, TRUE, "Restoring");
 
     fn restored_at(time: &str) -> ClusterStatus {
         let backup = serde_json::json!({
@@ -180,57 +188,55 @@ mod tests {
 
     #[test]
     fn a_cluster_that_never_recovered_has_no_condition_about_it() {
-        assert!(conditions(&ClusterStatus::default(), &plan(Phase::Running), &[]).is_empty());
+        assert_eq!(
+            after(&ClusterStatus::default(), &plan(Phase::Running), ("Other", TRUE, "Why")),
+            [""; 0]
+        );
     }
 
     #[test]
     fn the_condition_of_a_finished_recovery_names_the_restored_backup() {
-        let before = [condition(condition::RECOVERING, status::TRUE, reason::RESTORING)];
-        let now = restored_at("2026-11-24T03:00:30Z");
-        let ended = conditions(&now, &plan(Phase::Healing), &before);
-        assert_eq!(ended[0].1, status::FALSE);
-        assert_eq!((ended[0].2, ended[0].3.as_str()), (reason::RESTORED, "b is back"));
-        let earlier = restored_at("2026-11-20T00:00:00Z");
-        let called_off = conditions(&earlier, &plan(Phase::Healing), &before);
-        assert_eq!(called_off[0].2, reason::QUORUM_BACK);
+        let ended = |time| after(&restored_at(time), &plan(Phase::Healing), RUNNING).concat();
+        assert_eq!(ended("2026-11-24T03:00:30Z"), "Recovering=False Restored: b is back");
+        assert!(ended("2026-11-20T00:00:00Z").starts_with("Recovering=False QuorumBack"));
     }
 
     #[test]
     fn clocks_do_not_decide_whether_anything_was_restored() {
-        let before = [condition(condition::RECOVERING, status::TRUE, reason::RESTORING)];
         for (time, step, expected) in [
-            (
-                "2026-11-24T02:00:00Z",
-                Step::FinishRestore { cluster_id: 7, number: 3 },
-                reason::RESTORED,
-            ),
+            ("2026-11-24T02:00:00Z", Step::FinishRestore { cluster_id: 7, number: 3 }, "Restored"),
             (
                 "2026-11-24T04:00:00Z",
                 Step::SaveRecord(RecordChange::RecoveryCancelled),
-                reason::QUORUM_BACK,
+                "QuorumBack",
             ),
         ] {
-            let plan = Plan { step: Some(step), ..plan(Phase::Recovering) };
-            let plan = Plan { phase: Phase::Healing, ..plan };
-            assert_eq!(conditions(&restored_at(time), &plan, &before)[0].2, expected);
+            let plan = Plan { step: Some(step), ..plan(Phase::Healing) };
+            assert!(after(&restored_at(time), &plan, RUNNING).concat().contains(expected));
         }
     }
 
     #[test]
     fn the_condition_of_the_last_recovery_stays() {
-        let before = [condition(condition::RECOVERING, status::FALSE, reason::RESTORED)];
-        let conditions = conditions(&ClusterStatus::default(), &plan(Phase::Running), &before);
-        assert_eq!((conditions[0].1, conditions[0].3.as_str()), (status::FALSE, "old"));
+        let kept = after(
+            &ClusterStatus::default(),
+            &plan(Phase::Running),
+            (RECOVERING, FALSE, "Restored"),
+        );
+        assert_eq!(kept, ["Recovering=False Restored: old"]);
     }
 
     #[test]
-    fn a_cluster_is_unrecoverable_while_it_has_no_usable_backup() {
-        let now = ClusterStatus::default();
-        let lost = conditions(&now, &plan(Phase::Unrecoverable), &[]);
-        assert_eq!((lost[0].0, lost[0].1), (condition::UNRECOVERABLE, status::TRUE));
-        let before = [condition(condition::UNRECOVERABLE, status::TRUE, reason::NO_USABLE_BACKUP)];
-        let found = conditions(&now, &plan(Phase::Recovering), &before);
-        assert_eq!((found[1].0, found[1].1), (condition::UNRECOVERABLE, status::FALSE));
+    fn a_cluster_that_has_found_a_backup_is_no_longer_unrecoverable() {
+        let found = after(
+            &ClusterStatus::default(),
+            &plan(Phase::Recovering),
+            (UNRECOVERABLE, TRUE, "NoUsableBackup"),
+        );
+        assert!(
+            found[0].starts_with("Recovering=True") && found[1].starts_with("Unrecoverable=False"),
+            "{found:?}"
+        );
     }
 
     /// A restored member with this component label, in a cluster with this record of a restore.
@@ -267,19 +273,17 @@ mod tests {
 
     #[test]
     fn the_message_of_a_paused_cluster_names_unreachable_restored_members() {
-        let said = |current: &ClusterState, phase| {
-            unreachable_members(current, &plan(phase)).unwrap_or_else(|| "paused".into())
+        let said = |current: &ClusterState| {
+            unreachable_members(current).unwrap_or_else(|| "paused".into())
         };
         let kept_out = restored("restoring-member", &serde_json::Value::Null);
-        let message = said(&kept_out, Phase::Paused);
+        let message = said(&kept_out);
         assert!(message.contains("cannot reach the restored member orders-0003"), "{message}");
-        // The same reconcile lets the Services lead to the member.
-        assert_eq!(said(&kept_out, Phase::Healing), "paused");
         let member = restored(labels::COMPONENT_MEMBER, &serde_json::Value::Null);
-        assert_eq!(said(&member, Phase::Paused), "paused");
+        assert_eq!(said(&member), "paused");
         let under_way =
             serde_json::json!({"cause": "Recovery", "firstMember": 3, "stage": "Saving"});
-        assert_eq!(said(&restored("restoring-member", &under_way), Phase::Paused), "paused");
+        assert_eq!(said(&restored("restoring-member", &under_way)), "paused");
     }
 
     #[test]

@@ -59,11 +59,7 @@ mod tests {
             phase: Phase::Upgrading,
             message: "as planned".into(),
             step: None,
-            image_to_pull: None,
-            prospects: Vec::new(),
-            must_stay: [].into(),
-            question: None,
-            requeue: Requeue::Soon,
+            ..Plan::wait(planner::Phase::Running, Requeue::Soon, "")
         };
         let cluster = ClusterName { namespace: "shop".into(), name: "orders".into() };
         let event_of = |step: &Step| event(step, &plan, &cluster).unwrap();

@@ -1,36 +1,39 @@
 //! What the status says about the operator's user in etcd. Pure.
 
-use api::names::condition::{self, reason, status};
+use api::decisions::render::Draft;
+use api::names::condition::{AUTH_READY, status::TRUE};
 use api::names::objects;
-use api::resources::spec::AuthPolicy;
+use api::names::reason::Reason;
+use api::resources::status::Problem;
 use etcd::User;
 
 use crate::observe::state::ClusterState;
-use crate::status::condition::ConditionValue;
 
 /// `AuthReady`: whether authentication is on as the spec says, and etcd accepts the user in the Secret.
-pub fn condition(current: &ClusterState, auth: &AuthPolicy) -> Option<ConditionValue> {
+pub fn find(draft: &mut Draft, current: &ClusterState) {
+    let auth = current.cluster.spec.auth.clone().unwrap_or_default();
     let is_enabled = auth.enabled == Some(true);
-    let default = is_enabled.then(|| objects::root_secret(&current.name.name));
-    let secret = auth.root_secret.clone().or(default)?;
-    if current.refuses_operator() {
-        let message = refused(current, &secret);
-        return Some((condition::AUTH_READY, status::FALSE, reason::AUTH_REQUIRED, message));
-    }
+    let secret =
+        auth.root_secret.or_else(|| is_enabled.then(|| objects::root_secret(&current.name.name)));
+    let refusal =
+        secret.as_ref().filter(|_| current.refuses_operator()).map(|it| refused(current, it));
+    draft.add(refusal.map(|it| Problem::new(Reason::AuthRequired, it)));
+    draft.status.records_mut().is_authenticated =
+        is_enabled && draft.status.problem_of(AUTH_READY).is_none();
+    let Some(secret) = secret else { return };
     let (reason, message) = if is_enabled {
-        (reason::AUTH_ENABLED, "etcd's authentication is on".to_owned())
+        (Reason::AuthEnabled, "etcd's authentication is on".to_owned())
     } else if current.certificates.users.is_some() {
-        (reason::SECRET_READ, "etcd's user was read from its Secret".to_owned())
+        (Reason::SecretRead, "etcd's user was read from its Secret".to_owned())
     } else {
         let connection = objects::connection(&current.name.name);
         let message = format!(
             "etcd's user was read from its Secret; Secret {connection} has no password, so clients log in with their \
              own users"
         );
-        (reason::SECRET_READ, message)
+        (Reason::SecretRead, message)
     };
-    let message = format!("{message}{}", line_break(current, &secret));
-    Some((condition::AUTH_READY, status::TRUE, reason, message))
+    draft.state(AUTH_READY, TRUE, reason, message + &line_break(current, &secret));
 }
 
 /// The message if the operator has a password, and etcd refuses it.

@@ -25,9 +25,8 @@ use crate::metrics::step_name;
 use crate::observe::etcd::EtcdState;
 use crate::observe::members::revisions;
 use crate::observe::nodes::Nodes;
-use crate::observe::pods;
 use crate::observe::pods::volumes;
-use crate::observe::record;
+use crate::observe::{pods, record};
 use crate::spec::validate;
 
 /// Each stage, and the step that the first release took next.

@@ -109,7 +109,7 @@ const AUTHORITY_USES: &[Use] = &[
     ("secrets", &["get"], "src/certificates/secrets.rs", "reading a Secret"),
     ("secrets", &["create"], "src/certificates/secrets.rs", "secrets.create("),
     ("secrets", &["update"], "src/certificates/secrets.rs", "secrets.replace("),
-    ("configmaps", &["get"], "src/certificates/sidecar_secrets.rs", "maps.get_opt(&bucket.config)"),
+    ("configmaps", &["get"], "src/certificates/sidecar_secrets.rs", "maps.get(&bucket.config"),
 ];
 
 type Rights = BTreeMap<String, BTreeSet<String>>;

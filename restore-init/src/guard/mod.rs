@@ -90,18 +90,16 @@ async fn decide(config: &Config) -> anyhow::Result<GuardDecision> {
 
 fn lost_since_served(name: &str, data_dir: &Path) -> String {
     format!(
-        "This pod has served as member {name}, and its data directory {} no longer has a write-ahead log: the data is \
-         gone. etcd is not started, because an empty member with an old identity harms the cluster. If the other \
-         members have a quorum, the operator replaces this member; otherwise restore the data directory.",
+        "the data is gone, so etcd is not started: this pod has served as member {name}, but {} has no write-ahead \
+         log; the operator replaces this member once the others have a quorum",
         data_dir.display()
     )
 }
 
 fn lost_since_started(name: &str, data_dir: &Path) -> String {
     format!(
-        "Member {name} has started before according to the cluster, and the data directory {} has no \
-         write-ahead log: the data is gone. etcd is not started, because it would crash with its old \
-         identity. The operator replaces this member.",
+        "the data is gone, so etcd is not started: member {name} has started before, but {} has no write-ahead log; \
+         the operator replaces this member",
         data_dir.display()
     )
 }

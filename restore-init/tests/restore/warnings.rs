@@ -36,7 +36,7 @@ async fn a_key_that_changed_hands_is_named_and_can_be_left_out() {
         "{refused:?}"
     );
     let message = run(&Target::new(), &["--skip-leased=false"]).await;
-    assert!(message.ends_with("back: /leased"), "{message}");
+    assert!(message.ends_with("holder: /leased"), "{message}");
 
     let (sidecar, target) = (Sidecar::start(backup, []).await, Target::new());
     let of_operator = network::exact(&sidecar, &target).args([
@@ -46,7 +46,7 @@ async fn a_key_that_changed_hands_is_named_and_can_be_left_out() {
         "--strict=false",
     ]);
     let remarks = of_operator.run().await.restored().remarks.concat();
-    assert!(remarks.contains("back: /leased") && !remarks.contains("--skip"), "{remarks}");
+    assert!(remarks.contains("holder: /leased") && !remarks.contains("--skip"), "{remarks}");
 
     let target = Target::new();
     let message = run(&target, &["--skip-leased"]).await;

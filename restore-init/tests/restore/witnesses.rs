@@ -36,9 +36,8 @@ async fn a_backup_from_before_the_first_write_is_called_empty() {
 
     let report = run(&mut command(&backup, &original), DrillResult::Proven).await;
 
-    for words in ["the restored state is empty: it is revision 1 as of 2", " before this drill"] {
-        assert!(report.message.contains(words), "{report:?}");
-    }
+    let words = "is empty, because etcd had no keys at revision 1, as of 2";
+    assert!(report.message.contains(words), "{report:?}");
 }
 
 /// Changes the value in the file of a running member, as a failing disk would.

@@ -25,7 +25,7 @@ pub fn spec(bucket: &mut Bucket, escrow: &str) -> Result<Value> {
         "backup": {
             "changeLog": {},
             "encryption": {"escrow": [public.context("age-keygen printed no public key")?]},
-            "s3": {"endpoint": bucket.server().endpoint(), "region": "us-east-1", "forcePathStyle": true},
+            "s3": {"endpoint": bucket.server().endpoint(), "region": "us-east-1", "forcePathStyle": true, "site": "Outside"},
         },
     });
     merge(&mut spec, &filled_in);

@@ -1,7 +1,8 @@
 //! What clients can do with `TLS.auto` and `auth.enabled`: through etcd's JSON API, and after a restore.
 
 use anyhow::{Result, ensure};
-use api::names::condition::{DEGRADED, READY, reason};
+use api::names::condition::{DEGRADED, READY};
+use api::names::reason::Reason;
 use kube::ResourceExt;
 use serde_json::json;
 use tests::command::run;
@@ -43,11 +44,11 @@ pub(crate) async fn is_narrowed_and_restored(
     let is_warned = status
         .conditions
         .iter()
-        .any(|it| it.type_ == DEGRADED && it.reason == reason::CLIENTS_REFUSED);
+        .any(|it| it.type_ == DEGRADED && it.reason == Reason::ClientsRefused.name());
     ensure!(is_warned, "{:?}", status.conditions);
 
     switch_on(&restored).await?;
-    restored.condition_that("no warning", |it| it.reason == reason::MEMBERS_HEALTHY).await?;
+    restored.condition_that("no warning", |it| it.reason == Reason::MembersHealthy.name()).await?;
     ensure!(
         Box::pin(writes(&restored)).await? == [true, false],
         "the access differs from the source's"

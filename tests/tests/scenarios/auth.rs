@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{self, reason};
+use api::names::condition;
+use api::names::reason::Reason;
 use api::resources::status::{ClusterStatus, Health, Phase};
 use etcd::KeyValue;
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -137,7 +138,7 @@ async fn needs_root(cluster: &TestCluster) -> Result<ClusterStatus> {
     for type_ in [condition::AVAILABLE, condition::DEGRADED, condition::PROGRESSING] {
         let condition = status.conditions.iter().find(|one| one.type_ == type_);
         let condition = condition.with_context(|| format!("no condition {type_}"))?;
-        ensure!(condition.reason == reason::AUTH_REQUIRED, "{condition:?}");
+        ensure!(condition.reason == Reason::AuthRequired.name(), "{condition:?}");
     }
     Ok(status)
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{self, reason};
+use api::names::condition;
+use api::names::reason::Reason;
 use api::resources::status::{ClusterStatus, Phase};
 use k8s_openapi::api::core::v1::Service;
 use kube::api::ListParams;
@@ -21,7 +22,7 @@ async fn a_mistyped_size_a_refused_service_and_a_wrong_root_password_are_named()
         sandbox.put_user("root", "root", "plum").await?;
         let spec = json!({"size": 1, "storage": storage("512m"), "auth": {"rootSecret": "root"}});
         let cluster = sandbox.cluster("kv", spec).await?;
-        cluster.condition_that("the size", |it| it.reason == reason::VOLUME_TOO_SMALL).await?;
+        cluster.condition_that("the size", |it| it.reason == Reason::VolumeTooSmall.name()).await?;
         ensure!(cluster.pods().await?.is_empty(), "a member was started");
         cluster
             .change(json!({"storage": storage("512Mi"), "service": {"type": "LoadBalancer"}}))
@@ -37,9 +38,11 @@ async fn a_mistyped_size_a_refused_service_and_a_wrong_root_password_are_named()
         has_type(sandbox, "ClusterIP").await?;
         sandbox.kubectl(&["create", "quota", "none", "--hard=services.nodeports=0"], "").await?;
         cluster.change(json!({"service": {"type": "NodePort"}})).await?;
-        wait_for_event(sandbox, reason::KUBERNETES_REFUSED, "quota: none").await?;
+        wait_for_event(sandbox, Reason::KubernetesRefused.name(), "quota: none").await?;
         cluster.change(json!({"service": null})).await?;
-        cluster.condition_that("no warning", |it| it.reason == reason::MEMBERS_HEALTHY).await?;
+        cluster
+            .condition_that("no warning", |it| it.reason == Reason::MembersHealthy.name())
+            .await?;
 
         switch_on(&cluster).await?;
         Box::pin(crate::ctl::passes_on_input_exit_code_and_a_snapshot(sandbox)).await?;
@@ -76,7 +79,9 @@ async fn a_hibernated_cluster_without_volumes_says_what_it_cannot_do() -> Result
         ensure!(format!("{refused:#}").contains("is hibernated"), "{refused:#}");
 
         cluster.change(json!({"backup": null})).await?;
-        cluster.condition_that("the policy", |it| it.reason == reason::NO_BACKUP_POLICY).await?;
+        cluster
+            .condition_that("the policy", |it| it.reason == Reason::NoBackupPolicy.name())
+            .await?;
         cluster.change(json!({"hibernated": false})).await?;
         reported(&cluster, "cannot return from hibernation").await?;
         let policy = BackupStore::Volume.policy(&json!({"s3": {"bucket": "far"}}));
@@ -117,7 +122,7 @@ async fn a_secret_that_cannot_be_written_shows_in_a_condition() -> Result<()> {
         })
         .await?;
         let cluster = sandbox.cluster("kv", json!({"size": 1, "TLS": {"auto": {}}})).await?;
-        let refused = cluster.condition_that("the failure", |it| it.reason == reason::KUBERNETES_REFUSED).await?;
+        let refused = cluster.condition_that("the failure", |it| it.reason == Reason::KubernetesRefused.name()).await?;
         ensure!(refused.message.contains("down.example.com"), "{refused:?}");
         sandbox.kubectl(&["delete", "validatingwebhookconfiguration", namespace], "").await?;
         cluster.ready(1).await.map(drop)
@@ -191,8 +196,8 @@ async fn is_stalled_without_service(cluster: &TestCluster) -> Result<()> {
                     && it.message.contains(REFUSAL)
             })
         };
-        has(condition::READY, "False", reason::SERVICE_MISSING)
-            && has(condition::STALLED, "True", reason::KUBERNETES_REFUSED)
+        has(condition::READY, "False", Reason::ServiceMissing.name())
+            && has(condition::STALLED, "True", Reason::KubernetesRefused.name())
     };
     cluster.until("the refused Service", TIMEOUT, is_reported).await.map(drop)
 }

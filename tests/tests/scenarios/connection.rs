@@ -2,8 +2,8 @@
 //! authentication on.
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{self, reason};
-use api::names::{objects, ports};
+use api::names::reason::Reason;
+use api::names::{condition, objects, ports};
 use api::resources::status::ClusterStatus;
 use etcd::{Endpoint, MemberClient, Timeouts, Tls, User};
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};
@@ -137,7 +137,7 @@ pub(crate) async fn switch_on(cluster: &TestCluster) -> Result<()> {
     let is_on = |it: &Condition| {
         it.type_ == condition::AUTH_READY
             && it.status == "True"
-            && it.reason == reason::AUTH_ENABLED
+            && it.reason == Reason::AuthEnabled.name()
     };
     cluster.condition_that("authentication is on", is_on).await.map(drop)
 }

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use api::names::annotations::CORRUPT_MEMBERS;
-use api::names::condition::{DEGRADED, reason};
+use api::names::condition::DEGRADED;
+use api::names::reason::Reason;
 use api::resources::status::ClusterStatus;
 use etcd::{Alarm, AlarmKind, MemberClient};
 use kube::ResourceExt;
@@ -135,7 +136,9 @@ async fn the_corrupt_alarm_of_a_file_stays_until_a_person_disarms_it() -> Result
         ensure!(said.contains("doubted.db") && !said.contains("standard input"), "{said}");
         ensure!(said.contains(" -- alarm disarm`"), "{said}");
         cluster
-            .condition_that("the alarm", |it| it.type_ == DEGRADED && it.reason == reason::CORRUPT)
+            .condition_that("the alarm", |it| {
+                it.type_ == DEGRADED && it.reason == Reason::Corrupt.name()
+            })
             .await?;
         let pod = cluster.pods().await?.pop().context("no pod")?.name_any();
         let alarms = etcdctl(sandbox, &cluster, &pod, &["alarm", "list"]).await?;

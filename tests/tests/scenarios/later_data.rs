@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use api::names::annotations::{STORED_AS, TAKE_OVER};
-use api::names::condition::{LATER_DATA, READY, reason};
+use api::names::condition::{LATER_DATA, READY};
+use api::names::reason::Reason;
 use api::resources::status::ClusterStatus;
 use api::resources::{Backup, BackupPhase};
 use kube::ResourceExt;
@@ -41,7 +42,7 @@ async fn an_outdated_exact_restore_is_reported_with_the_command_that_brings_back
         second.condition(READY).await?;
         has_value(&second, "last-year").await?;
         let events = sandbox.kubectl(&["get", "events"], "").await?;
-        ensure!(!events.contains(reason::NAME_CLASH), "{events}");
+        ensure!(!events.contains(Reason::NameClash.name()), "{events}");
         ensure!(sandbox.plugin(&["status", "kv"]).await?.contains("\n- LaterBackups: "));
 
         let manifest = message.split('\'').nth(1).context("no manifest")?;

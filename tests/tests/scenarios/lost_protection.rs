@@ -157,7 +157,7 @@ async fn a_cluster_says_that_its_namespace_is_being_deleted() -> Result<()> {
             if status.phase == Some(Phase::QuorumLost) {
                 return Ok(Poll::Failed(message));
             }
-            Ok(Poll::ready_if(message.contains("is being deleted: Kubernetes"), || message.clone()))
+            Ok(Poll::ready_if(message.contains("is being deleted, and"), || message.clone()))
         })
         .await
     })

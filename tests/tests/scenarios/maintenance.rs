@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{self, reason};
+use api::names::condition;
+use api::names::reason::Reason;
 use api::resources::status::{ClusterStatus, MemberStatus};
 use etcd::{Error, MemberClient};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client};
@@ -50,7 +51,7 @@ pub(crate) async fn a_full_cluster_takes_deletes_and_then_writes_again(
     ensure!(refused.is_empty(), "deletes failed meanwhile: {refused:?}");
 
     sandbox.say("it takes writes");
-    for word in [reason::NO_SPACE, "Compacting", "MemberDefragmenting", "AlarmDisarmed"] {
+    for word in [Reason::NoSpace.name(), "Compacting", "MemberDefragmenting", "AlarmDisarmed"] {
         wait_for_event(sandbox, word, "").await?;
     }
     let after = cluster.ready(3).await?;
@@ -79,7 +80,7 @@ pub(crate) async fn one_answer_frees_the_space_of_deleted_keys(
     sandbox.offers(cluster, "compact").await?;
     let conditions = cluster.status().await?.conditions;
     let is_stalled =
-        |it: &Condition| it.type_ == condition::STALLED && it.reason == reason::NO_SPACE;
+        |it: &Condition| it.type_ == condition::STALLED && it.reason == Reason::NoSpace.name();
     ensure!(conditions.iter().any(is_stalled), "{conditions:?}");
     sandbox.resolve(cluster, "compact").await?;
     accepts_writes(cluster).await?;
@@ -154,8 +155,9 @@ async fn accepts_writes(cluster: &TestCluster) -> Result<()> {
     let client = cluster.client().await?;
     until("a write", TIMEOUT, async || Ok(Poll::Ready(client.put(b"fig", b"again").await?)))
         .await?;
-    let is_over =
-        |status: &ClusterStatus| status.conditions.iter().all(|it| it.reason != reason::NO_SPACE);
+    let is_over = |status: &ClusterStatus| {
+        status.conditions.iter().all(|it| it.reason != Reason::NoSpace.name())
+    };
     cluster.until("the status says so", TIMEOUT, is_over).await.map(drop)
 }
 
@@ -187,7 +189,7 @@ async fn a_cluster_from_the_backup_of_a_full_one_takes_writes() -> Result<()> {
 /// defragmentation makes room. Only a write raises it, so an alarm that is there after the backup is also in it.
 async fn backup_with_alarm(sandbox: &Sandbox, cluster: &TestCluster) -> Result<String> {
     let is_full = |status: &ClusterStatus| {
-        status.conditions.iter().any(|condition| condition.reason == reason::NO_SPACE)
+        status.conditions.iter().any(|condition| condition.reason == Reason::NoSpace.name())
     };
     for attempt in 0..5 {
         fill(&cluster.client().await?).await?;

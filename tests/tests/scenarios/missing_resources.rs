@@ -2,8 +2,9 @@
 //! itself once Kubernetes provides them.
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{BACKUP_HEALTHY, DEGRADED, STORAGE_READY, reason};
+use api::names::condition::{BACKUP_HEALTHY, DEGRADED, STORAGE_READY};
 use api::names::objects::data_claim;
+use api::names::reason::Reason;
 use api::resources::status::ClusterStatus;
 use k8s_openapi::api::core::v1::ResourceQuota;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -29,8 +30,8 @@ pub(crate) async fn pods_refused_by_a_quota_are_reported_and_created_later(
     request(sandbox.api().create(&PostParams::default(), &quota)).await?;
     let cluster = sandbox.cluster("kv", json!({"size": 3, "backup": backup})).await?;
 
-    let member = with_reason(&cluster, DEGRADED, reason::FAILED_CREATE).await?;
-    let sidecar = with_reason(&cluster, BACKUP_HEALTHY, reason::FAILED_CREATE).await?;
+    let member = with_reason(&cluster, DEGRADED, Reason::FailedCreate.name()).await?;
+    let sidecar = with_reason(&cluster, BACKUP_HEALTHY, Reason::FailedCreate.name()).await?;
     for (condition, status) in [(&member, "True"), (&sidecar, "False")] {
         sandbox.say(&condition.message);
         let words = "exceeded quota: one, requested: count/pods=1, used: count/pods=1";
@@ -39,7 +40,7 @@ pub(crate) async fn pods_refused_by_a_quota_are_reported_and_created_later(
         ensure!(!condition.message.contains("Status {"), "{}", condition.message);
     }
     ensure!(member.message.contains(&member_name(&cluster.name, 1)), "{}", member.message);
-    wait_for_event(sandbox, reason::FAILED_CREATE, "exceeded quota").await?;
+    wait_for_event(sandbox, Reason::FailedCreate.name(), "exceeded quota").await?;
 
     let quotas = sandbox.api::<ResourceQuota>();
     request(quotas.delete("one", &DeleteParams::default())).await?;
@@ -61,7 +62,7 @@ async fn a_misspelt_storage_class_is_reported_and_can_be_corrected_before_the_cl
         let backup = |class: &str| json!({"pv": {"volumeSizeInMB": 64, "storageClassName": class}});
         let spec = json!({"size": 1, "storage": storage("fsat"), "backup": backup("fsat")});
         let cluster = sandbox.cluster("kv", spec).await?;
-        let condition = with_reason(&cluster, STORAGE_READY, reason::VOLUME_PENDING).await?;
+        let condition = with_reason(&cluster, STORAGE_READY, Reason::VolumePending.name()).await?;
         sandbox.say(&condition.message);
         let pvc = format!("PersistentVolumeClaim {}", data_claim(&member_name(&cluster.name, 0)));
         for words in [&pvc, "StorageClass fsat"] {
@@ -94,7 +95,8 @@ async fn without_a_storage_class_the_status_names_both_ways_and_a_cluster_starts
     Sandbox::run("no-class", async |sandbox| {
         let storage = json!({"volumeClaimTemplate": {"spec": {"storageClassName": ""}}});
         let cluster = sandbox.cluster("kv", json!({"size": 1, "storage": storage})).await?;
-        let message = with_reason(&cluster, STORAGE_READY, reason::VOLUME_PENDING).await?.message;
+        let message =
+            with_reason(&cluster, STORAGE_READY, Reason::VolumePending.name()).await?.message;
         for words in ["a default StorageClass", "spec.storageClassName", "{enabled: false}"] {
             ensure!(message.contains(words), "{message}");
         }

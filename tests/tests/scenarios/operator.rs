@@ -83,9 +83,30 @@ async fn killed_at_ten_random_moments_the_operator_continues() -> Result<()> {
     Sandbox::run_unaided("killed", async |sandbox| {
         let operator = sandbox.feature("deployment", OwnOperator::deploy(sandbox)).await?;
         sandbox.feature("an operator that crashes", crash_ten_times(sandbox, &operator)).await?;
-        sandbox.feature("leader election", sigterm_releases_the_lease(&operator)).await
+        sandbox.feature("leader election", sigterm_releases_the_lease(&operator)).await?;
+        sandbox.feature("status without an operator", nothing_is_claimed(sandbox, &operator)).await
     })
     .await
+}
+
+async fn nothing_is_claimed(sandbox: &Sandbox, operator: &OwnOperator<'_>) -> Result<()> {
+    let says = async |arguments: &[&str], words: &str| {
+        until(&format!("the plugin to say {words:?}"), TIMEOUT, async || {
+            let screen = tests::plugin::run(sandbox.namespace(), arguments).await?;
+            Ok(if screen.contains(words) { Poll::Ready(screen) } else { Poll::Pending(screen) })
+        })
+        .await
+    };
+    says(&["status", "killed"], "Clients      served").await?;
+    let absence = async || {
+        for arguments in [&["status", "killed"][..], &["status"]] {
+            let screen = says(arguments, "the operator is not working").await?;
+            ensure!(!screen.contains("served") && !screen.contains("3/3"), "{screen}");
+        }
+        Ok(())
+    };
+    Box::pin(operator.without(absence)).await?;
+    says(&["status"], "served").await.map(drop)
 }
 
 async fn crash_ten_times(sandbox: &Sandbox, operator: &OwnOperator<'_>) -> Result<()> {

@@ -250,7 +250,7 @@ async fn all_damaged(sandbox: &Sandbox, store: &BackupStore, cluster: &TestClust
     let status = cluster.phase(Phase::Unrecoverable).await?;
     let message = status.message.unwrap_or_default();
     sandbox.say(&message);
-    ensure!(message.contains("everything is kept"), "{message}");
+    ensure!(message.contains("nothing is deleted"), "{message}");
     cluster.condition(api::names::condition::UNRECOVERABLE).await?;
     holds_for("no member that serves", Duration::from_secs(5), async || {
         let pods = cluster.pods().await?;

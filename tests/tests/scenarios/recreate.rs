@@ -1,7 +1,8 @@
 //! Going back in time under the same name: the Cluster is deleted and created again from its backups.
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{self, reason};
+use api::names::condition;
+use api::names::reason::Reason;
 use api::resources::status::Phase;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -27,7 +28,7 @@ async fn clients_keep_working_and_a_time_finds_the_cluster_that_existed_then() -
 
         let restore = json!({"backupClusterName": "kv", "target": {"time": before_mistake}});
         first.change(json!({"restore": restore})).await?;
-        wait_for_event(sandbox, reason::CLUSTER_HAS_DATA, "spec.restore is ignored").await?;
+        wait_for_event(sandbox, Reason::ClusterHasData.name(), "spec.restore is ignored").await?;
         delete_and_wait(sandbox, &first).await?;
 
         sandbox.say("created again without spec.restore, as GitOps would");

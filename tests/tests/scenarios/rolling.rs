@@ -1,7 +1,8 @@
 //! The pod fields of the spec change, and running members get new pods.
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{PROGRESSING, reason};
+use api::names::condition::PROGRESSING;
+use api::names::reason::Reason;
 use api::resources::status::ClusterStatus;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Pod;
@@ -101,7 +102,7 @@ async fn a_placement_that_no_node_fits_stops_after_the_first_member_and_can_be_r
                 left.iter().filter(|pod| is_ready(pod) && uids(&before.pods).contains(&pod.uid()));
             ensure!(left.count() == untouched, "{}: not {untouched} are left", cluster.name);
             let events = sandbox.kubectl(&["get", "events", "-o", "json"], "").await?;
-            ensure!(events.contains(reason::UPGRADE_STOPPED), "there is no Event about it");
+            ensure!(events.contains(Reason::UpgradeStopped.name()), "there is no Event about it");
             sandbox.say(&format!("{} waits", cluster.name));
 
             cluster.change(json!({"pod": {"nodeSelector": {"no-node": null}}})).await?;
@@ -144,7 +145,7 @@ async fn members_restart_once_for_a_file_system_that_waits_to_be_resized() -> Re
         ensure!(after.pods.iter().all(|pod| !old.contains(&pod.uid())), "a member kept its pod");
         // The kubelet has cleared the condition at the mount. With a broken driver it would have stayed.
         report().await?;
-        let has_remedy = |it: &ClusterStatus| it.conditions.iter().any(|it| it.reason == reason::VOLUME_NOT_GROWN);
+        let has_remedy = |it: &ClusterStatus| it.conditions.iter().any(|it| it.reason == Reason::VolumeNotGrown.name());
         cluster.until("the remedy is reported", TIMEOUT, has_remedy).await?;
         after.ensure_same_pods(&cluster.ready(3).await?)
     })
@@ -186,7 +187,7 @@ async fn members_keep_their_pods_when_kubernetes_refuses_the_new_ones() -> Resul
             cluster.change(json!({"pod": {"priorityClassName": "does-not-exist"}})).await?;
             let status = cluster.until("the refusal is reported", TIMEOUT, is_stopped).await?;
             let message = status.message.unwrap_or_default();
-            ensure!(message.contains("refuses a pod with this template"), "{message}");
+            ensure!(message.contains("refuses a pod with these settings"), "{message}");
             sandbox.say(&message);
             cluster.change(json!({"pod": {"priorityClassName": null}})).await?;
             let has_ended = |status: &ClusterStatus| status.upgrade.is_none();
@@ -303,5 +304,5 @@ fn cpu(pod: &Pod) -> Option<String> {
 
 fn is_stopped(status: &ClusterStatus) -> bool {
     let mut conditions = status.conditions.iter();
-    conditions.any(|one| one.type_ == PROGRESSING && one.reason == reason::UPGRADE_STOPPED)
+    conditions.any(|one| one.type_ == PROGRESSING && one.reason == Reason::UpgradeStopped.name())
 }

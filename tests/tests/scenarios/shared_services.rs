@@ -1,7 +1,7 @@
 //! A Service of another etcd whose selector is `app: etcd`, a label that every member has.
 
 use anyhow::{Result, ensure};
-use api::names::condition::reason;
+use api::names::reason::Reason;
 use api::resources::status::Phase;
 use fault::Timer;
 use serde_json::{Value, json};
@@ -34,10 +34,10 @@ async fn no_cluster_starts_behind_the_service_of_another_etcd_and_a_running_one_
         cluster.ready(1).await?;
 
         service(sandbox, "late", json!({"app": "etcd"}), 2379).await?;
-        wait_for_event(sandbox, reason::SERVICE_CLASH, "Service late (selector app=etcd) sends").await?;
+        wait_for_event(sandbox, Reason::ServiceClash.name(), "Service late (selector app=etcd) sends").await?;
         sandbox.say("without the other pod the Service is the user's own for this cluster");
         sandbox.kubectl(&["delete", "pod", "etcd-0"], "").await?;
-        cluster.condition_that("no warning", |it| it.reason == reason::MEMBERS_HEALTHY).await.map(drop)
+        cluster.condition_that("no warning", |it| it.reason == Reason::MembersHealthy.name()).await.map(drop)
     })
     .await
 }

@@ -1,7 +1,8 @@
 //! The spec changes, or a key is lost, while the data depends on backups.
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{REBUILDABLE, reason};
+use api::names::condition::REBUILDABLE;
+use api::names::reason::Reason;
 use api::resources::status::{ClusterStatus, Phase};
 use serde_json::{Value, json};
 use tests::scenario::protected::age;
@@ -41,7 +42,7 @@ async fn a_hibernated_cluster_survives_changes_of_its_encryption_and_its_store()
 
         hibernate(&cluster).await?;
         cluster.change(json!({"backup": {"encryption": encryption().await?}})).await?;
-        until_reason(&cluster, reason::ENCRYPTION_WAITS).await?;
+        until_reason(&cluster, Reason::EncryptionWaits.name()).await?;
         cluster.change(json!({"hibernated": false})).await?;
         cluster.ready(1).await?;
         same_keys(&cluster, &before).await?;
@@ -53,7 +54,7 @@ async fn a_hibernated_cluster_survives_changes_of_its_encryption_and_its_store()
 
         hibernate(&cluster).await?;
         cluster.change(json!({"backup": {"encryption": null, "s3": {"prefix": "other"}}})).await?;
-        until_reason(&cluster, reason::LAST_BACKUP_MISSING).await?;
+        until_reason(&cluster, Reason::LastBackupMissing.name()).await?;
         cluster.change(json!({"hibernated": false})).await?;
         until_said(&cluster, "refused backup").await?;
         let prefix = store.policy(&json!({})).pointer("/s3/prefix").cloned();
@@ -128,7 +129,8 @@ async fn no_rebuild_is_promised_until_a_backup_has_the_new_encryption() -> Resul
             let is_promised = |status: &ClusterStatus| {
                 let mut conditions = status.conditions.iter();
                 conditions.any(|it| {
-                    it.reason == reason::SPEC_FITS_BACKUP && it.observed_generation == generation
+                    it.reason == Reason::SpecFitsBackup.name()
+                        && it.observed_generation == generation
                 })
             };
             let after = newest(cluster.until("a rebuild is promised", TIMEOUT, is_promised).await?);

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{MEMBERS_TOGETHER, STALLED, reason};
+use api::names::condition::{MEMBERS_TOGETHER, STALLED};
+use api::names::reason::Reason;
 use api::names::{labels, objects, ports};
 use api::resources::status::ClusterStatus;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -183,7 +184,7 @@ async fn a_move_whose_successor_finds_no_node_harms_nothing_and_needs_attention(
         cluster
             .condition_that("the next attempt is announced", |it| {
                 it.type_ == MEMBERS_TOGETHER
-                    && it.reason == reason::SAME_NODE
+                    && it.reason == Reason::SameNode.name()
                     && it.message.contains("will be retried at")
             })
             .await?;

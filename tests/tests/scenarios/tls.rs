@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{self, reason};
-use api::names::objects;
+use api::names::reason::Reason;
+use api::names::{condition, objects};
 use api::resources::status::ClusterStatus;
 use etcd::{Endpoint, KeyValue, MemberClient, Timeouts};
 use k8s_openapi::api::core::v1::{Pod, Service};
@@ -88,7 +88,7 @@ async fn with_auto_and_authentication_a_cluster_grows_recovers_twice_and_is_copi
 async fn closed(sandbox: &Sandbox, spec: Value, store: &BackupStore) -> Result<TestCluster> {
     let cluster = filled_with(sandbox, "kv", spec, store).await?;
     let condition = cluster.condition(condition::TLS_READY).await?;
-    ensure!(condition.reason == reason::CERTIFICATES_VALID, "{condition:?}");
+    ensure!(condition.reason == Reason::CertificatesValid.name(), "{condition:?}");
     Box::pin(clients_without_certificate_are_refused(sandbox, &cluster)).await?;
     turning_it_off_is_refused(&cluster).await?;
     Ok(cluster)

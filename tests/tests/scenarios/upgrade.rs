@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use api::names::condition::{PROGRESSING, reason};
+use api::names::condition::PROGRESSING;
+use api::names::reason::Reason;
 use api::resources::Cluster;
 use api::resources::status::{ClusterStatus, Health, Phase};
 use futures::StreamExt;
@@ -113,7 +114,7 @@ async fn a_member_that_does_not_start_in_an_upgrade_is_rolled_back_and_the_other
         let writer = StrictWriter::start(&cluster);
         let rollback = async {
             cluster.change(json!({"version": MIDDLE})).await?;
-            let stopped = |status: &ClusterStatus| says(status, reason::UPGRADE_STOPPED);
+            let stopped = |status: &ClusterStatus| says(status, Reason::UpgradeStopped.name());
             cluster.until("the upgrade stops", TIMEOUT, stopped).await?;
             cluster.ready(3).await
         };
@@ -203,7 +204,7 @@ async fn a_version_without_an_image_changes_nothing_and_an_upgrade_waits_for_a_h
         let before = cluster.ready(3).await?;
 
         cluster.change(json!({"version": "3.6.99"})).await?;
-        let stopped = |status: &ClusterStatus| says(status, reason::UPGRADE_STOPPED);
+        let stopped = |status: &ClusterStatus| says(status, Reason::UpgradeStopped.name());
         let status = cluster.until("the missing image is reported", TIMEOUT, stopped).await?;
         let message = status.message.unwrap_or_default();
         ensure!(message.contains("v3.6.99 does not run on the node"), "{message}");

@@ -45,7 +45,7 @@ pub(super) fn place(object: &mut Value, namespace: &Value) {
         set(object, "/metadata/namespace", namespace.clone());
     }
     let subjects = object.get_mut("subjects").and_then(Value::as_array_mut);
-    for subject in subjects.into_iter().flatten() {
+    for subject in subjects.into_iter().flatten().filter(|it| kind(it) == "ServiceAccount") {
         set(subject, "/namespace", namespace.clone());
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::names::condition::reason::HISTORY_DIVERGED;
+use api::names::reason::Reason;
 use api::sidecar_protocol::{ApiError, RecentBackup};
 use archive_reader::Backup;
 
@@ -21,7 +21,7 @@ impl Scheduler {
         // Without the operator, an etcd that goes back gets another archive.
         let diverged = archive_reader::divergence(&own)
             .filter(|_| Operator::owns(&self.context.archive))
-            .map(|message| ApiError { reason: HISTORY_DIVERGED.to_owned(), message });
+            .map(|message| ApiError { reason: Reason::HistoryDiverged.name().to_owned(), message });
         let histories = archive_reader::diverged_backups(&own)
             .filter(|_| diverged.is_some())
             .map(|(earlier, present)| vec![earlier.to_string(), present.id.to_string()]);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::names::condition::reason;
+use api::names::reason::Reason;
 use api::resources::status::KeyStatus;
 use api::sidecar_protocol::ApiError;
 use archive::formats::{layout::BackupId, log::RunId};
@@ -55,7 +55,7 @@ impl KeySurvey {
         let problem = missing
             .first()
             .map(|id| ApiError {
-                reason: reason::KEY_MISSING.to_owned(),
+                reason: Reason::KeyMissing.name().to_owned(),
                 message: Error::key_missing("stored data", *id).to_string(),
             })
             .or(problem);
@@ -100,7 +100,7 @@ async fn survey(
         }
     }
     Ok(forgery(&all, &checked).map(|problem| ApiError {
-        reason: reason::NOT_AUTHENTIC.to_owned(),
+        reason: Reason::NotAuthentic.name().to_owned(),
         message: format!(
             "{problem}; find out who can write to {}; unless that backup is your own, move it out of the store",
             archive.store().name()

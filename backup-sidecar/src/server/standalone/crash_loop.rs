@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use api::names::condition::reason::NOT_RECOVERABLE;
+use api::names::reason::Reason;
 use archive::formats::layout::ATTEMPT;
 use futures::TryStreamExt;
 use jiff::{SignedDuration, Timestamp};
@@ -102,7 +102,7 @@ fn detect_crash_loop(
             "users or attached files have changed since the newest backup, and {count} backups since {first:.0} were \
              never finished; find out why the service restarts, and check its memory limit"
         );
-        BackupError::new(NOT_RECOVERABLE, message)
+        BackupError::new(Reason::NotRecoverable.name(), message)
     })
 }
 

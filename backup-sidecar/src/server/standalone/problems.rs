@@ -146,7 +146,12 @@ mod tests {
             let checks = Checks { started: minute(1), all: Vec::new(), needs_backup: false };
             add(&mut status, checks, None, &from_value(json!({})).unwrap(), minute(1));
             let problem = status.problems.iter().find(|it| it.reason == "CopyBehind").unwrap();
-            assert_eq!(problem.message.contains("unknown"), is_unknown, "{}", problem.message);
+            assert_eq!(
+                problem.message.contains("before and after"),
+                is_unknown,
+                "{}",
+                problem.message
+            );
         }
     }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use api::decisions::recoverability::pause_after;
-use api::names::condition::reason::KEY_MISSING;
+use api::names::reason::Reason;
 use api::resources::spec::BackupPolicy;
 use api::sidecar_protocol::SidecarStatus;
 use api::sidecar_protocol::standalone::{EtcdSummary, StandaloneStatus};
@@ -144,7 +144,7 @@ impl Reporter {
     /// Records that a check has passed (`holds`) or, with a `problem`, has failed (`breaks`). Logs a new problem.
     pub(super) fn report(&self, subject: Subject, problem: Option<BackupError>) {
         let Some(mut problem) = problem else { return self.checks().holds(subject) };
-        if problem.reason == api::names::condition::reason::AUTH_REQUIRED {
+        if problem.reason == Reason::AuthRequired.name() {
             problem
                 .message
                 .push_str("; the login comes from --user, or from the chart's value userSecret");
@@ -251,7 +251,8 @@ fn is_confirmed(status: &StandaloneStatus) -> bool {
     });
     // `keys` names the keys in the key file and the missing ones. It is empty until the store has been listed.
     let are_keys_known = !status.encrypted || !protection.keys.is_empty();
-    let has_keys = status.problems.iter().all(|problem| problem.reason != KEY_MISSING);
+    let has_keys =
+        status.problems.iter().all(|problem| problem.reason != Reason::KeyMissing.name());
     // `recent_backup` is the newest good backup, however old it is.
     status.sidecar.recent_backup.is_some() && is_copied && are_keys_known && has_keys
 }

@@ -8,7 +8,7 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::names::condition::reason::{KEY_MISSING, NOT_RECOVERABLE};
+use api::names::reason::Reason;
 use archive::deleting::retention::Policy;
 use archive::formats::layout::ArchivePath;
 use archive::listing::inventory::{Obstacle, Usability};
@@ -154,7 +154,7 @@ impl<'a> Survey<'a> {
         }
         self.reporter.report(
             Subject::Predecessor,
-            is_provisional.then(|| BackupError::new(NOT_RECOVERABLE, message)),
+            is_provisional.then(|| BackupError::new(Reason::NotRecoverable.name(), message)),
         );
     }
 
@@ -335,7 +335,7 @@ fn missing_key(inventory: &Inventory, archives: &[&ArchivePath]) -> Option<Backu
     // `damaged` also holds the reason why a backup is unreadable.
     let why = backup.stored.damaged.as_deref().unwrap_or_default();
     let message = format!("the backups from before the restore cannot be read: {why}");
-    Some(BackupError::new(KEY_MISSING, message))
+    Some(BackupError::new(Reason::KeyMissing.name(), message))
 }
 
 /// Returns the pause after a failed round. It is short at first and during an outage, because only the next round can

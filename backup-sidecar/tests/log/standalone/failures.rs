@@ -44,7 +44,7 @@ async fn it_is_ready_only_after_a_backup_and_the_status_names_the_cause() {
     let flags = ["--store", store.to_str().unwrap(), "--copy-to", absent.to_str().unwrap()];
     let running = Standalone::spawn(&scene, WITH_LOG, &flags).await;
     let message = running.reports("CopyBehind").await;
-    assert!(message.contains("absent") && message.contains("is unknown"), "{message}");
+    assert!(message.contains("absent") && message.contains("before and after"), "{message}");
     assert!(running.get("/metrics").await.text().contains("etcd_backup_copy_lag_seconds inf\n"));
     running.process.says("choosing the archive without the copy").await;
     assert_eq!(running.get("/readyz").await.status, 503);

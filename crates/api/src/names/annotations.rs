@@ -202,3 +202,6 @@ pub const COMPACT: &str = "etcd.coreos.com/compact";
 /// On a `Cluster`, set by users: unless it is `false`, the policy in `deploy/deletion-protection.yaml` refuses to delete
 /// the Cluster.
 pub const DELETION_PROTECTION: &str = "etcd.coreos.com/deletion-protection";
+
+/// On the operator's Lease: when it last reported on a cluster, or saw that there is none.
+pub const LAST_REPORT: &str = "etcd.coreos.com/last-report";

@@ -71,8 +71,8 @@ use super::{rules, status::ClusterStatus};
         printcolumn(
             name = "Restorable",
             type_ = "date",
-            json_path = ".status.backupServiceStatus.changeLog.since",
-            description = "How far back any revision can be restored with the change log."
+            json_path = ".status.backupServiceStatus.changeLog.restorable",
+            description = "How far back any revision can be restored with the change log, unless the backups have a problem."
         ),
         printcolumn(
             name = "Proven",

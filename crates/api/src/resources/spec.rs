@@ -33,6 +33,6 @@ pub use service::{ServicePolicy, ServiceType};
 pub use storage::{ClaimSpec, StoragePolicy, TemplateMetadata, VolumeClaimTemplate, WhenDeleted};
 pub use stores::{
     AzureSource, GcsSource, ObjectLock, ObjectLockMode, PvSource, S3Source, ServerSideEncryption,
-    StorageType,
+    Site, StorageType,
 };
 pub use tls::{AutoTls, MemberSecrets, PlainClients, StaticTls, TlsPolicy};

@@ -7,6 +7,7 @@ pub mod legacy;
 pub(crate) mod members;
 pub(crate) mod modes;
 pub(crate) mod phase;
+pub(crate) mod problem;
 pub(crate) mod protection;
 pub(crate) mod question;
 pub(crate) mod records;
@@ -23,6 +24,7 @@ pub use members::{
 };
 pub use modes::{Defaults, MemberModes, TlsMode};
 pub use phase::Phase;
+pub use problem::Problem;
 pub use protection::{CopyStatus, DrillStatus, KeyStatus};
 pub use question::{Choice, Question};
 pub use records::{
@@ -37,10 +39,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::etcd_restore::InPlaceRestoreStatus;
+use crate::names::{condition::status::UNKNOWN, reason::Reason};
 
 /// The state of the cluster, as the operator last observed it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, remote = "Self")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct ClusterStatus {
     /// The state in one word.
@@ -56,9 +59,14 @@ pub struct ClusterStatus {
     #[cfg_attr(feature = "crd", schemars(with = "Phase"))]
     pub phase: Option<Phase>,
 
-    /// What is happening, and whether you need to act.
+    /// The first problem, or else what the operator is doing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+
+    /// All that is not as it should be: causes first, and the worst first. The conditions, the message, the alerts and
+    /// kubectl etcd status follow from this list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<Problem>,
 
     /// The metadata.generation that this status describes. A lower value than the object's means that the operator has
     /// not seen the last change yet.
@@ -190,7 +198,7 @@ pub struct ClusterStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drills: Vec<DrillStatus>,
 
-    /// What the operator remembers for its own decisions. The conditions explain it.
+    /// What the operator remembers for its own decisions.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "Records"))]
     pub records: Option<Records>,
@@ -208,24 +216,69 @@ pub struct ClusterStatus {
     pub conditions: Vec<Condition>,
 }
 
+impl Serialize for ClusterStatus {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
+    }
+}
+
+/// The status of an earlier release is migrated as it is read, so no other code has to know it.
+impl<'a> Deserialize<'a> for ClusterStatus {
+    fn deserialize<D: serde::Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut status = Self::deserialize(deserializer)?;
+        let Self {
+            records, problems, conditions, message, observed_generation, last_restore, ..
+        } = &mut status;
+        let restored = last_restore.as_ref().and_then(|last| last.message.as_deref());
+        let from_messages =
+            || legacy::records(message.as_deref(), *observed_generation, conditions, restored);
+        let records = records.get_or_insert_with(from_messages);
+        if records.lease.is_none() && problems.is_empty() {
+            *problems = legacy::problems(conditions, records);
+        }
+        Ok(status)
+    }
+}
+
 impl ClusterStatus {
-    /// The records. If the stored status has none, they come from the messages.
+    /// The records, which are empty in a new status.
     pub fn records(&self) -> Records {
-        self.records.clone().unwrap_or_else(|| {
-            let last_restore = self.last_restore.as_ref().and_then(|last| last.message.as_deref());
-            legacy::records(
-                self.message.as_deref(),
-                self.observed_generation,
-                &self.conditions,
-                last_restore,
-            )
-        })
+        self.records.clone().unwrap_or_default()
     }
 
     /// The same as [`Self::records`], for changing them.
     pub fn records_mut(&mut self) -> &mut Records {
-        let records = self.records();
-        self.records.insert(records)
+        self.records.get_or_insert_default()
+    }
+
+    /// The problem that decides this condition: its first one, preferably with a status other than Unknown.
+    pub fn problem_of(&self, condition: &str) -> Option<&Problem> {
+        self.problems
+            .iter()
+            .filter(|it| it.condition() == condition)
+            .min_by_key(|it| it.status() == UNKNOWN)
+    }
+
+    /// The problem that the message and the plugin begin with.
+    pub fn first_problem(&self) -> Option<&Problem> {
+        self.problems.iter().find(|it| it.needs_attention() || it.holds_up())
+    }
+
+    /// The problem with this reason.
+    pub fn problem(&self, reason: Reason) -> Option<&Problem> {
+        self.problems.iter().find(|it| it.reason == reason)
+    }
+
+    /// When this condition last changed its status.
+    pub fn changed(&self, condition: &str) -> Option<jiff::Timestamp> {
+        Some(self.conditions.iter().find(|it| it.type_ == condition)?.last_transition_time.0)
+    }
+
+    /// Whether etcd serves its clients.
+    pub fn serves(&self) -> bool {
+        let is_stopped = self.hibernation.as_ref().is_some_and(|it| it.ending)
+            || self.phase == Some(Phase::Hibernated);
+        self.served && !is_stopped && !self.problems.iter().any(Problem::stops_etcd)
     }
 }
 

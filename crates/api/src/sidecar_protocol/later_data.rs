@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::survey::SurveyedBackup;
 use crate::resources::spec::restore::RestorePolicy;
 
 /// The data that a cluster has started with. The default is no data.
@@ -46,6 +47,9 @@ pub struct LaterArchive {
     pub store: String,
     /// The last revision in its backups and its change log.
     pub revision: u64,
+    /// The backup from which a restore would start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_backup: Option<SurveyedBackup>,
     /// What keeps this sidecar from restoring it, such as a missing key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,

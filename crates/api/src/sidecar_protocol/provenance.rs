@@ -5,6 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::survey::SurveyedBackup;
+
 /// What the Cluster's status and annotations say now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -40,6 +42,8 @@ pub struct Rival {
     /// It stops `export`, but not `ifNoBackup`. Such entries are sent only for `?export=true`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_for_export: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_backup: Option<SurveyedBackup>,
 }
 
 /// How a cluster got its first data.

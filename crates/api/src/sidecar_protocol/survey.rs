@@ -72,4 +72,7 @@ pub struct SurveyedBackup {
     pub revision: i64,
     /// When it was complete.
     pub finished: Timestamp,
+    /// The number of its keys, if that is known. It does not include later changes in the change log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<u64>,
 }

@@ -5,6 +5,7 @@
 //! [`Backup::stored`].
 
 use api::sidecar_protocol::StoredBackup;
+use api::sidecar_protocol::survey::SurveyedBackup;
 use archive::Error;
 use archive::base::key::Key;
 use archive::choosing::timeline::Snapshot;
@@ -107,6 +108,15 @@ impl Backup {
             unreadable: None,
             has_wrong_mac: false,
             snapshot: Some(manifest.into()),
+        }
+    }
+
+    /// What lets a user tell the data of several clusters apart.
+    pub fn summary(&self) -> SurveyedBackup {
+        SurveyedBackup {
+            revision: self.stored.revision,
+            finished: self.stored.finish_time,
+            keys: self.live_keys,
         }
     }
 

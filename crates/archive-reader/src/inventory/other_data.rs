@@ -37,7 +37,9 @@ pub fn rivals(uid: &str, catalog: &Catalog, stores: &[&Inventory]) -> Option<Vec
         // To decline a cluster, the user must name its last revision.
         let last = branches.iter().find(|it| it.uid == uid).map_or(0, |it| it.revision);
         if found.iter().all(|rival| rival.data.uid != uid) {
-            found.push(Rival { data: Data { uid, revision: revision.max(last) }, only_for_export });
+            let newest = catalog.backups.iter().find(|it| it.archive.uid() == uid);
+            let data = Data { uid, revision: revision.max(last) };
+            found.push(Rival { data, only_for_export, last_backup: newest.map(|it| it.summary()) });
         }
     }
     Some(found)

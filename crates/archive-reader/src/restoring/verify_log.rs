@@ -144,9 +144,8 @@ impl Reader {
         };
         let (id, member) = (backup.id, backup.source_member.map_or(0, |member| member.0));
         let problem = format!(
-            "backup {id} differs from the result of the change log, first at revision {differs}. Either of them may \
-             be wrong: the backup is, if its member {member:x} was corrupt. `diff` shows the keys, and a drill compares \
-             them with the running members"
+            "backup {id} differs from the result of the change log, first at revision {differs}. The log or member \
+             {member:x} may be corrupt; `diff` shows the keys"
         );
         let nearest = differs.saturating_sub(1).max(before.id.revision());
         Err(Error::Log { backup: before.id, revision, problem, nearest })

@@ -217,7 +217,7 @@ fn translate(url: &str, error: SidecarError) -> Error {
             ("Inaccessible", _) => Error::Inaccessible(message),
             ("OtherName", _) => Error::OtherName(message),
             (_, 404) => Error::NotFound(message),
-            (_, 401 | 403) => Error::Credentials(message),
+            (_, 401 | 403) => Error::Credentials { store: url.to_owned(), answer: message },
             (_, 429 | 500..) => Error::Unavailable(message),
             _ => other(url, message),
         },

@@ -70,8 +70,7 @@ fn pem(certificate: &CertificateDer<'_>) -> String {
 }
 
 /// How to set a CA bundle.
-const HOW: &str = "with AWS_CA_BUNDLE, or with s3.caSecret in a Cluster; for a proxy that inspects TLS, set the \
-                   chart's storeProxy.ca, or ETCD_BACKUP_PROXY_CA";
+const HOW: &str = "with AWS_CA_BUNDLE, or with s3.caSecret in a Cluster (for a proxy: docs/stores.md#behind-a-proxy)";
 
 /// Makes an error with advice if a connection has failed because of the certificate.
 pub(super) fn refused(address: &str, detail: &str) -> Option<Error> {

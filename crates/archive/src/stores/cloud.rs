@@ -55,7 +55,7 @@ pub(crate) fn gcs_in(
     key_file: Option<&Path>,
     timeouts: Timeouts,
 ) -> Result<Objects> {
-    let name = format!("the bucket {bucket}");
+    let name = format!("gs://{bucket}");
     let connector = Connector::new(timeouts);
     let mut builder = GoogleCloudStorageBuilder::new().with_client_options(client(env, timeouts)?);
     let mut named_file = variable(env, "SERVICE_ACCOUNT")?;
@@ -113,7 +113,10 @@ pub(crate) fn azure_in(
     key_file: Option<&Path>,
     timeouts: Timeouts,
 ) -> Result<Objects> {
-    let name = format!("the container {container}");
+    let name = match account {
+        Some(account) => format!("az://{account}/{container}"),
+        None => format!("the container {container}"),
+    };
     let connector = Connector::new(timeouts);
     let mut builder = MicrosoftAzureBuilder::new().with_client_options(client(env, timeouts)?);
     for (option, value) in options(env, "AZURE_")? {

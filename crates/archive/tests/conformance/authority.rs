@@ -124,8 +124,8 @@ async fn every_store_trusts_a_proxys_ca_in_addition_to_its_others() {
         (&right_pem, wrong, wrong, "NotFound"),
         (&wrong_pem, right, "", "NotFound"),
         (&wrong_pem, wrong, right, "NotFound"),
-        (&wrong_pem, right, wrong, "storeProxy.ca"),
-        ("", wrong, "", "storeProxy.ca"),
+        (&wrong_pem, right, wrong, "docs/stores.md#behind-a-proxy"),
+        ("", wrong, "", "docs/stores.md#behind-a-proxy"),
         (right, right, "", "invalid ETCD_BACKUP_PROXY_CA"),
     ];
     std::thread::scope(|scope| {

@@ -98,7 +98,9 @@ async fn a_store_that_stays_busy_is_given_up_after_the_stated_time() {
     assert!(start.elapsed() > Duration::from_secs(15), "{:?}", start.elapsed());
     assert_eq!(refused.reason(), "Throttled");
     let sentence = refused.to_string();
-    assert!(sentence.contains("throttling requests (SlowDown: said by a test, for "), "{sentence}");
+    for words in ["throttling requests (SlowDown: said by a test, from s3://", ", for "] {
+        assert!(sentence.contains(words), "{sentence}");
+    }
     assert!(!sentence.contains("will be retried"), "{sentence}");
 }
 

@@ -47,24 +47,16 @@ pub(super) async fn run(
     };
     // `once` also fails if it has stored the backup without one of its attachments.
     let shown = show(&printed, args);
-    if let Some(id) = ended.and(shown)? {
-        output::note(&format!(
-            "For the steps that restore it: {} restore {name} --backup {id}",
-            kubernetes.command()
-        ));
-    }
-    Ok(())
+    ended.and(shown)
 }
 
-/// Returns the backup's ID, unless the output is for a program.
-fn show(printed: &[u8], args: &BackupArgs) -> Result<Option<String>> {
+fn show(printed: &[u8], args: &BackupArgs) -> Result<()> {
     const INVALID: &str = "cannot read the pod's answer; use the plugin of the chart's release";
     let manifest: Value = serde_json::from_slice(printed).context(INVALID)?;
     if let Some(format) = args.following.output {
-        return output::object(format, &manifest).map(|()| None);
+        return output::object(format, &manifest);
     }
     let Manifest { id, revision, stored } = serde_json::from_value(manifest).context(INVALID)?;
     let size = output::bytes(stored.size);
-    output::line(&output::plain(&format!("Backup {id} is stored: revision {revision}, {size}")))?;
-    Ok(Some(id))
+    output::line(&output::plain(&format!("Backup {id} is stored: revision {revision}, {size}")))
 }

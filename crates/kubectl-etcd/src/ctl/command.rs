@@ -75,7 +75,6 @@ impl<'a> Command<'a> {
         }
     }
 
-    /// The arguments for etcdctl.
     pub fn line(&self) -> Vec<String> {
         let name = Some(&self.name).filter(|it| !it.is_empty());
         let words = name.into_iter().chain(&self.words).map(ToString::to_string);

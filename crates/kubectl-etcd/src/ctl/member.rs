@@ -19,7 +19,6 @@ const MEMORY_PER_BYTE: u128 = 6;
 
 pub(super) struct Members {
     pub chosen: Member,
-    /// The pods of all members.
     pub names: Vec<String>,
 }
 

@@ -27,7 +27,6 @@ pub(super) struct User {
     pub password: String,
 }
 
-/// The Secret with the operator's client certificate.
 pub(super) fn certificate_name(cluster: &Cluster) -> Option<String> {
     let tls = cluster.tls()?;
     if tls.auto.is_some() {

@@ -47,7 +47,6 @@ pub(crate) async fn delay(kubernetes: &Kubernetes, job: &Job) -> Option<String> 
     }
 }
 
-/// The result of a drill that has ended.
 pub(crate) async fn result(kubernetes: &Kubernetes, job: &Job) -> Result<DrillStatus> {
     let pod = pod(kubernetes, job).await?;
     let report = match pod.as_ref().and_then(report) {

@@ -23,6 +23,7 @@ pub(super) fn restore(cluster: &Cluster, source: &Source, args: &RestoreArgs) ->
     match &source.data {
         Data::Revision(revision) => spec.target = Some(target(*revision)),
         Data::Backup(name) => spec.backup = Some(name.clone()),
+        Data::Newest(location) => spec.location = Some(RestoreLocation::clone(location)),
         Data::Imported { name, uid } => spec.location = Some(location(cluster, name, uid.clone())),
     }
     let name = format!("{}-{}", cluster.name_any(), output::now().strftime("%Y%m%d-%H%M%S"));
@@ -50,6 +51,7 @@ pub(super) fn cluster(old: &Cluster, name: &str, source: &Source) -> Result<Clus
             restore.target = Some(target(*revision));
         }
         Data::Backup(name) => restore.backup = Some(name.clone()),
+        Data::Newest(location) => restore.location = Some(RestoreLocation::clone(location)),
         Data::Imported { name, uid } => restore.location = Some(location(old, name, uid.clone())),
     }
     let version = old.status.as_ref().and_then(|status| status.current_version.as_deref());

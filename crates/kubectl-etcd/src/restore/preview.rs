@@ -13,7 +13,6 @@ use crate::restore::source::Source;
 use crate::restore::users;
 use crate::sidecar::Sidecar;
 
-/// How many keys are listed.
 const SHOWN: usize = 15;
 
 /// What `put-back` prints without `--yes`.

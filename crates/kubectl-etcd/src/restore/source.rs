@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use api::decisions::restored_spec::{first_store, second_store};
 use api::names::objects::CLUSTER_NAME_MAX;
+use api::resources::spec::RestoreLocation;
 use api::resources::{Backup, Cluster};
 use kube::ResourceExt;
 use serde::Deserialize;
@@ -42,6 +44,8 @@ pub(super) enum Data {
     Revision(i64),
     /// The name of a `Backup`.
     Backup(String),
+    /// The newest data there.
+    Newest(Box<RestoreLocation>),
     /// A snapshot file in the cluster's store, under this cluster name and UID.
     Imported { name: String, uid: Option<String> },
 }
@@ -71,6 +75,9 @@ impl Source {
         let (mut scope, mut id) = (sidecar::scope(cluster), args.backup.clone());
         if let (Some(uid), [.., flag]) = (&args.uid, &mut scope) {
             *flag = format!("--uid={uid}");
+        }
+        if let (Some(uid), None, None) = (&args.uid, &args.at, &args.backup) {
+            return Self::newest(cluster, uid, &scope, args.from_copy);
         }
         if let Some(name) = args.backup.as_ref().filter(|name| !is_backup_id(name)) {
             if args.uid.is_some() {
@@ -143,6 +150,22 @@ impl Source {
             None => Box::pin(copy(&sidecar, cluster, &flags, args)).await?,
         };
         Ok(Self { data, description, selector: Selector::Flags(flags) })
+    }
+
+    /// The operator reads this data where it is, and so knows whose it is. That ends the condition `LaterData`.
+    fn newest(cluster: &Cluster, uid: &str, scope: &[String], from_copy: bool) -> Result<Self> {
+        let (name, policy) = (cluster.name_any(), cluster.spec.backup.clone().unwrap_or_default());
+        let store = if from_copy {
+            second_store(&name, &policy)
+                .context("the cluster has no spec.backup.copy; omit --from-copy")?
+        } else {
+            first_store(&name, &policy)
+        };
+        Ok(Self {
+            data: Data::Newest(Box::new(RestoreLocation { uid: Some(uid.to_owned()), ..store })),
+            description: format!("the newest data of the cluster with UID {uid}"),
+            selector: selecting(scope, "latest"),
+        })
     }
 
     /// Also returns the flags that select the backups of its cluster, and its ID.

@@ -2,7 +2,8 @@
 
 use anyhow::Result;
 use api::names::annotations::DELETION_PROTECTION;
-use api::resources::Cluster;
+use api::names::reason::Reason;
+use api::resources::{Cluster, status::Problem};
 use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
 };
@@ -23,8 +24,9 @@ pub(super) enum Protection {
 }
 
 impl Protection {
-    pub async fn read(kubernetes: &Kubernetes, cluster: &Cluster) -> Self {
-        if cluster.annotations().get(DELETION_PROTECTION).is_none_or(|value| value == "false") {
+    /// For those of these Clusters that ask for it.
+    pub async fn read(kubernetes: &Kubernetes, clusters: &[Cluster]) -> Self {
+        if !clusters.iter().any(is_asked_for) {
             return Self::Off;
         }
         Box::pin(Self::from_policy(kubernetes)).await.unwrap_or_else(|error| {
@@ -77,12 +79,16 @@ impl Protection {
     }
 
     /// `Unknown` needs no attention, or `--strict` would always fail for those with rights in only one namespace.
-    pub fn problem(&self) -> Option<String> {
-        matches!(self, Self::PolicyMissing).then(|| {
-            format!(
-                "the Cluster can be deleted despite {DELETION_PROTECTION}, because the admission policy is missing or \
-                 not enforced; as an administrator, apply deploy/deletion-protection.yaml"
-            )
-        })
+    pub fn problem(&self, cluster: &Cluster) -> Option<Problem> {
+        let message = format!(
+            "the Cluster can be deleted despite {DELETION_PROTECTION}, because the admission policy is missing or not \
+             enforced; as an administrator, apply deploy/deletion-protection.yaml"
+        );
+        (matches!(self, Self::PolicyMissing) && is_asked_for(cluster))
+            .then(|| Problem::new(Reason::DeletionUnprotected, message))
     }
+}
+
+fn is_asked_for(cluster: &Cluster) -> bool {
+    cluster.annotations().get(DELETION_PROTECTION).is_some_and(|value| value != "false")
 }

@@ -4,7 +4,7 @@
 
 use anyhow::Result;
 use api::init_protocol::drill::DrillResult;
-use api::names::condition::reason;
+use api::names::reason::Reason;
 use api::resources::status::DrillStatus;
 use api::sidecar_protocol::standalone::StandaloneStatus;
 use api::sidecar_protocol::{ChangeLogReport, CopyReport};
@@ -14,9 +14,8 @@ use kube::ResourceExt;
 use serde::Serialize;
 use serde_json::json;
 
-use super::findings::{Findings, Kind, Rank};
+use super::screen::{self, Verdict};
 use super::text::{self, Fact};
-use super::verdict::{self, Verdict};
 use crate::args::Format;
 use crate::installation::{self, Installation, drills, obstacle};
 use crate::kubernetes::Kubernetes;
@@ -40,7 +39,7 @@ struct Status {
     #[serde(skip)]
     suspended: Vec<String>,
     #[serde(skip)]
-    findings: Findings,
+    findings: Verdict,
 }
 
 /// Returns whether `attention` has entries.
@@ -52,11 +51,11 @@ pub(super) async fn run(
     let mut status = Status::default();
     if let Err(error) = Box::pin(status.add_pod(kubernetes, installation)).await {
         let text = format!("the state of the backups is unknown: {error:#}");
-        status.findings.add(Kind::Cause(Rank::Stale), text);
+        status.add(text);
     }
     if let Err(error) = Box::pin(status.add_drills(kubernetes, installation)).await {
         let text = format!("the result of the last drill is unknown: {error:#}");
-        status.findings.add(Kind::Cause(Rank::Other), text);
+        status.add(text);
     }
     let attention = &status.findings.attention;
     let (namespace, name) = (&kubernetes.namespace, &installation.name);
@@ -69,7 +68,7 @@ pub(super) async fn run(
     let version = etcd.map_or_default(|etcd| format!(" {}", plain(&etcd.version)));
     let title = format!("{namespace}/{name}: backups of an external etcd{version}");
     let details = text::facts(&status.facts(output::now()));
-    output::line(&status.verdict().screen(title, &status.findings, details))?;
+    output::line(&status.verdict().screen(title, details))?;
     Ok(!attention.is_empty())
 }
 
@@ -78,6 +77,12 @@ fn cannot_reach_etcd(report: &StandaloneStatus) -> bool {
 }
 
 impl Status {
+    /// Adds a cause.
+    fn add(&mut self, text: String) {
+        self.findings.causes.push(text.clone());
+        self.findings.attention.push(text);
+    }
+
     async fn add_pod(
         &mut self,
         kubernetes: &Kubernetes,
@@ -85,30 +90,30 @@ impl Status {
     ) -> Result<()> {
         let pods = installation.pods(kubernetes).await?;
         let Some(sidecar) = Sidecar::among(kubernetes, &pods, installation::BACKUP) else {
-            let mut why =
-                Box::pin(why_not_running(kubernetes, installation, &pods)).await.into_iter();
-            self.findings.add(Kind::Cause(Rank::Outage), why.next().unwrap_or_default());
-            for advice in why {
-                self.findings.advise(advice);
-            }
+            let why = Box::pin(why_not_running(kubernetes, installation, &pods)).await;
+            self.findings.causes.push(why.join("; "));
+            self.findings.attention.extend(why);
             return Ok(());
         };
         let report = installation.report(&sidecar).await?;
         let is_unreachable = cannot_reach_etcd(&report);
         for problem in &report.problems {
-            let kind = match problem.reason.as_str() {
-                ETCD_UNREACHABLE => Kind::Cause(Rank::Outage),
-                reason::LOG_BEHIND | reason::BACKUP_TOO_OLD if is_unreachable => Kind::Consequence,
-                _ => Kind::Cause(Rank::Data),
-            };
-            self.findings.add(kind, format!("{}: {}", problem.reason, problem.message));
+            let text = format!("{}: {}", problem.reason, problem.message);
+            let is_late =
+                [Reason::LogBehind.name(), Reason::BackupTooOld.name()].contains(&&*problem.reason);
+            if is_late && is_unreachable {
+                self.findings.attention.push(text);
+            } else {
+                self.add(text);
+            }
         }
         if report.problems.is_empty() && !report.ready {
             let text = "the pod is not ready: the first backup has not finished";
-            self.findings.add(Kind::Progress, text);
+            self.findings.progress.push(text.into());
+            self.findings.attention.push(text.into());
         }
         if is_unreachable && report.etcd.is_none() && installation.preset() == Some("k3s") {
-            self.findings.add(Kind::Cause(Rank::Outage), SQLITE);
+            self.add(SQLITE.into());
         }
         self.report = Some(report);
         Ok(())
@@ -134,7 +139,7 @@ impl Status {
                         "the last drill of the {store} store ended as {}: {}",
                         row.result, row.message
                     );
-                    self.findings.add(Kind::Cause(Rank::Data), text);
+                    self.add(text);
                 }
                 self.drills.push(row);
             }
@@ -142,7 +147,7 @@ impl Status {
                 && let Some(why) = Box::pin(drills::delay(kubernetes, job)).await
             {
                 let text = format!("the drill of the {store} store does not run: {why}");
-                self.findings.add(Kind::Cause(Rank::Other), text);
+                self.add(text);
             }
         }
         let disabled = "none; set the chart's value drill.enabled";
@@ -159,13 +164,13 @@ impl Status {
         let has_failed = |row: &DrillStatus| row.result != DrillResult::Proven.as_str();
         let data = match &self.report {
             None => "unknown, because the backup pod does not answer",
-            Some(report) if !report.problems.is_empty() => verdict::UNHEALTHY_BACKUPS,
-            Some(report) if report.sidecar.recent_backup.is_none() => verdict::NO_BACKUP_YET,
+            Some(report) if !report.problems.is_empty() => screen::UNHEALTHY_BACKUPS,
+            Some(report) if report.sidecar.recent_backup.is_none() => screen::NO_BACKUP_YET,
             Some(report) if !report.ready => "unknown until the backup pod is ready",
-            Some(_) if self.drills.iter().any(has_failed) => verdict::FAILED_DRILL,
-            Some(_) => verdict::PROTECTED,
+            Some(_) if self.drills.iter().any(has_failed) => screen::FAILED_DRILL,
+            Some(_) => "protected by backups",
         };
-        Verdict { clients, data, message: None, next: None }
+        Verdict { clients, data, ..self.findings.clone() }
     }
 
     fn facts(&self, now: Timestamp) -> Vec<Fact> {

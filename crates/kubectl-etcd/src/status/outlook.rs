@@ -6,29 +6,39 @@ mod quorum;
 #[cfg(test)]
 mod tests;
 
-use api::resources::Cluster;
+use api::resources::{Cluster, status::ClusterStatus};
 use jiff::Timestamp;
 
-use self::answer::{Answer, Loss};
+use self::answer::{Answer, Forecast, Loss, Outcome};
 use self::data::Backups;
 use self::quorum::Voters;
-use super::placement::Placement;
+use super::placement::Zones;
 use super::text::Fact;
+use super::verdict::is_outdated;
 
 /// One answer for each kind of loss, the smallest first.
-pub(super) fn answers(cluster: &Cluster, placement: &Placement, now: Timestamp) -> Vec<Answer> {
-    let status = cluster.status.clone().unwrap_or_default();
-    let backups = Backups { cluster, status: &status, now };
-    let all_members = backups.without_members(placement);
-    let voters = Voters::of(cluster, &status, &all_members);
+pub(super) fn answers(
+    cluster: &Cluster,
+    status: &ClusterStatus,
+    zones: &Zones,
+    now: Timestamp,
+) -> Vec<Answer> {
+    let backups = Backups { cluster, status, now };
+    let all_members = backups.without_members();
+    let voters = Voters::of(cluster, status, &all_members);
     let forecasts = [
         (Loss::Member, voters.without_a_member()),
         (Loss::Node, voters.without_a_node()),
-        (Loss::Zone, voters.without_a_zone(placement)),
+        (Loss::Zone, voters.without_a_zone(zones)),
         (Loss::AllMembers, all_members),
-        (Loss::Kubernetes, backups.without_kubernetes(placement)),
+        (Loss::Kubernetes, backups.without_kubernetes()),
     ];
-    forecasts.into_iter().map(|(loss, forecast)| Answer { loss, forecast }).collect()
+    let unknown =
+        is_outdated(status).then(|| Forecast::new(Outcome::Unknown, "the status is out of date"));
+    forecasts
+        .into_iter()
+        .map(|(loss, forecast)| Answer { loss, forecast: unknown.clone().unwrap_or(forecast) })
+        .collect()
 }
 
 /// Members that do not run have no downtime to forecast.

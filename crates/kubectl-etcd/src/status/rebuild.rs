@@ -2,28 +2,28 @@
 
 use api::decisions::export_command::export_command;
 use api::decisions::rebuild::Site::{Inside, Outside, Unknown};
+use api::decisions::rebuild::sites;
 use api::init_protocol::drill::{COPY, FIRST};
-use api::names::condition::{LATER_DATA, reason, status};
-use api::resources::Cluster;
+use api::names::condition::{LATER_DATA, status::TRUE};
+use api::names::reason::Reason;
+use api::resources::{Cluster, status::ClusterStatus};
 use kube::ResourceExt;
 
-use super::placement::Placement;
 use super::text::Fact;
 
 /// Nothing without encryption, or until the sidecar has reported its key.
-pub(super) fn facts(cluster: &Cluster, placement: &Placement) -> Vec<Fact> {
+pub(super) fn facts(cluster: &Cluster, status: &ClusterStatus) -> Vec<Fact> {
     let encryption = cluster.spec.backup.as_ref().and_then(|policy| policy.encryption.as_ref());
-    let Some((encryption, id)) = encryption.zip(key_id(cluster)) else { return Vec::new() };
-    let mut conditions = cluster.status.iter().flat_map(|it| &it.conditions);
-    let secrets = if conditions.any(|it| it.reason == reason::SECRETS_NOT_SAVED) {
+    let Some((encryption, id)) = encryption.zip(key_id(status)) else { return Vec::new() };
+    let secrets = if status.problem(Reason::SecretsNotSaved).is_some() {
         "backups lack some of the Secrets"
     } else if encryption.include_secrets {
         "backups include the Secrets"
     } else {
         "backups lack the CA and the passwords (includeSecrets)"
     };
-    let Some(command) = command(cluster, placement) else {
-        let advice = if has_later_data(cluster) {
+    let Some(command) = command(cluster, status) else {
+        let advice = if has_later_data(status) {
             "not shown while LaterData is True; keep the line that you noted for the earlier cluster"
         } else {
             "needs backups outside this Kubernetes; store them in a bucket"
@@ -36,29 +36,28 @@ pub(super) fn facts(cluster: &Cluster, placement: &Placement) -> Vec<Fact> {
 }
 
 /// The copy is preferred, because it is meant to survive the site, unless it is likelier to be lost with Kubernetes.
-pub(super) fn command(cluster: &Cluster, placement: &Placement) -> Option<String> {
-    if has_later_data(cluster) {
+pub(super) fn command(cluster: &Cluster, status: &ClusterStatus) -> Option<String> {
+    if has_later_data(status) {
         return None;
     }
     let policy = cluster.spec.backup.as_ref()?;
-    let store = match placement.sites() {
+    let store = match sites(policy, status) {
         [Some(Outside), Some(Inside | Unknown)] | [Some(Unknown), Some(Inside)] => FIRST,
         _ if policy.copy.is_some() => COPY,
         _ => FIRST,
     };
-    let id = key_id(cluster)?;
+    let id = key_id(status)?;
     export_command(&cluster.namespace()?, &cluster.name_any(), None, policy, store, id)
 }
 
 /// This cluster's command must not replace the noted one, which may have the only trusted ID of the earlier key.
-fn has_later_data(cluster: &Cluster) -> bool {
-    let mut conditions = cluster.status.iter().flat_map(|it| &it.conditions);
-    conditions.any(|it| it.type_ == LATER_DATA && it.status == status::TRUE)
+fn has_later_data(status: &ClusterStatus) -> bool {
+    status.problem_of(LATER_DATA).is_some_and(|it| it.status() == TRUE)
 }
 
 /// The key that encrypts is the last one in the key file.
-fn key_id(cluster: &Cluster) -> Option<&str> {
-    let keys = &cluster.status.as_ref()?.backup_service_status.as_ref()?.keys;
+fn key_id(status: &ClusterStatus) -> Option<&str> {
+    let keys = &status.backup_service_status.as_ref()?.keys;
     let present = keys.iter().filter(|key| key.position.is_some());
     Some(&present.max_by_key(|key| key.position)?.id)
 }

@@ -1,6 +1,6 @@
 //! The parts of the screen that a Cluster and an installation share.
 
-use api::names::condition::reason;
+use api::names::reason::Reason;
 use api::resources::status::DrillStatus;
 use api::sidecar_protocol::standalone::UNRELATED_ETCD;
 use jiff::Timestamp;
@@ -14,11 +14,11 @@ pub(super) const NOT_PROVEN: &str = "not proven; see above";
 /// Whether a problem with this reason puts the restorable range in doubt.
 pub(super) fn refutes_range(reason: &str) -> bool {
     [
-        reason::NOT_RECOVERABLE,
-        reason::HISTORY_DIVERGED,
+        Reason::NotRecoverable.name(),
+        Reason::HistoryDiverged.name(),
         UNRELATED_ETCD,
-        reason::LOG_CONFLICT,
-        reason::BACKUPS_LOST,
+        Reason::LogConflict.name(),
+        Reason::BackupsLost.name(),
     ]
     .contains(&reason)
 }
@@ -30,6 +30,26 @@ pub(super) type Fact = (&'static str, String);
 pub(super) fn facts(rows: &[Fact]) -> Vec<String> {
     let lines = rows.iter().map(|(name, fact)| format!("{name:<13}{}", plain(fact)));
     lines.chain([String::new()]).collect()
+}
+
+/// The lines of a table with aligned columns.
+pub(super) fn table<const N: usize>(
+    head: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) -> Vec<String> {
+    let rows: Vec<_> =
+        [head.map(plain)].into_iter().chain(rows.map(|row| row.map(|it| plain(&it)))).collect();
+    let widths: Vec<_> = (0..N)
+        .map(|column| {
+            rows.iter().filter_map(|row| row.get(column)).map(String::len).max().unwrap_or(0)
+        })
+        .collect();
+    let line = |row: &[String; N]| {
+        let cells: Vec<_> =
+            row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
+        cells.join("   ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect()
 }
 
 /// The age of the newest backup, from its time in RFC 3339.

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::status::{cluster, lease};
 use crate::{Mock, Quirk};
 
 const MANIFESTS: &str = include_str!("../../../../deploy/deletion-protection.yaml");
@@ -16,6 +17,8 @@ async fn a_cluster_is_called_protected_only_if_the_policy_is_enforced() {
     warning.1["spec"]["validationActions"] = json!(["Warn"]);
     narrowed.1["spec"]["matchResources"] = json!({"objectSelector": {"matchLabels": {"a": "b"}}});
     let mock = Mock::start(Quirk::None).await;
+    mock.prepare("/pods?", forbidden.0, &forbidden.1);
+    mock.prepare("/leases/", 200, &lease(Some("a-pod"), 5));
     for (value, answers, expected, words) in [
         ("false", [&absent, &absent], "Off", "Nothing needs attention"),
         ("true", [&policy, &binding], "On", "Deletion     protected"),
@@ -26,7 +29,10 @@ async fn a_cluster_is_called_protected_only_if_the_policy_is_enforced() {
         ("true", [&policy, &forbidden], "Unknown", "you may not read admission"),
         ("true", [&policy, &narrowed], "Unknown", "may exclude this Cluster"),
     ] {
-        mock.prepare("/clusters/kv", 200, &healthy_cluster(value));
+        let mut cluster = cluster("kv", &json!([]));
+        cluster["metadata"]["annotations"] =
+            json!({api::names::annotations::DELETION_PROTECTION: value});
+        mock.prepare("/clusters/kv", 200, &cluster);
         for ((resource, object), (code, body)) in
             ["policies", "bindings"].iter().zip(&shipped).zip(answers)
         {
@@ -39,15 +45,4 @@ async fn a_cluster_is_called_protected_only_if_the_policy_is_enforced() {
         let report: Value = serde_json::from_str(&mock.run("status kv -o json").await.1).unwrap();
         assert_eq!(report["deletionProtection"], expected);
     }
-}
-
-fn healthy_cluster(protection: &str) -> Value {
-    json!({
-        "metadata": {"name": "kv", "annotations": {api::names::annotations::DELETION_PROTECTION: protection}},
-        "spec": {"size": 1, "backup": {}},
-        "status": {"conditions": [{
-            "type": "BackupHealthy", "status": "True", "reason": "Why", "message": "fine",
-            "lastTransitionTime": "2026-11-24T03:00:00Z",
-        }]},
-    })
 }

@@ -334,9 +334,7 @@ async fn backup_runs_once_in_the_pod() {
     let manifest = json!({"id": BACKUP, "revision": 4, "stored": {"size": 2048}});
     let stored = format!("Backup {BACKUP} is stored: revision 4, 2.00 KiB\n");
     mock.prepare("exec once", 0, &manifest);
-    let next = format!("restore it: kubectl etcd -n shop restore external/prod --backup {BACKUP}");
-    let expected = format!("{stored}For the steps that {next}\n");
-    assert_eq!(mock.run("backup prod --keep").await, (0, expected));
+    assert_eq!(mock.run("backup prod --keep").await, (0, stored.clone()));
     assert!(mock.seen().ends_with("once --json --keep"), "{}", mock.seen());
     let printed: Value = serde_json::from_str(&mock.run("backup prod -o json").await.1).unwrap();
     assert_eq!(printed, manifest);

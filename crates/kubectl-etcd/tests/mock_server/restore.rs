@@ -63,6 +63,22 @@ async fn a_history_that_a_manifest_cannot_select_is_restored_from_a_copy() {
 }
 
 #[tokio::test]
+async fn a_uid_alone_selects_its_newest_data_in_either_store() {
+    let backup =
+        json!({"storageType": "S3", "s3": {"bucket": "near"}, "copy": {"s3": {"bucket": "far"}}});
+    for (flag, bucket) in [("", "near"), ("--from-copy", "far")] {
+        let mock = Mock::start(Quirk::None).await;
+        with_status(&mock, "/clusters/kv", &json!({"size": 1, "backup": backup}), &json!({}));
+        let (code, output) =
+            mock.run(&format!("restore kv --uid old {flag} --yes --no-wait")).await;
+        assert_eq!(code, 0, "{output}");
+        let spec = created(&mock).unwrap();
+        assert_eq!(spec["location"]["s3"]["bucket"], bucket, "{spec}");
+        assert!(spec["location"]["uid"] == "old" && spec["target"].is_null(), "{spec}");
+    }
+}
+
+#[tokio::test]
 async fn the_sidecar_judges_doubts_with_the_users_own_flags() {
     for (flags, passed) in [
         ("", ""),
@@ -179,6 +195,42 @@ async fn a_restore_after_which_etcd_refuses_the_clients_fails() {
             assert_eq!(output.contains("restored, but no user"), code == 1, "{output}");
         }
     }
+}
+
+/// The lines of progress of a restore in place that has these statuses, and keeps the last one.
+async fn progress(statuses: &[Value], flags: &str) -> Vec<String> {
+    let mock = Mock::start(Quirk::None).await;
+    let (path, spec) = ("/etcdrestores/kv-", json!({"clusterName": "kv"}));
+    let (last, earlier) = statuses.split_last().unwrap();
+    with_status(&mock, path, &spec, last);
+    for status in earlier.iter().rev() {
+        let request = json!({"metadata": {"name": "kv-"}, "spec": spec, "status": status});
+        mock.prepare_once(path, 200, &request);
+    }
+    let (_, output) = mock.run(&format!("restore kv --at 5 --yes {flags}")).await;
+    output.lines().filter_map(|line| Some(line.split_once("s  ")?.1.to_owned())).collect()
+}
+
+#[tokio::test]
+async fn a_restore_in_place_prints_one_line_for_each_stage() {
+    let phases = ["Pending", "Checking", "Pending", "Saving", "Saving", "Restoring"];
+    let mut statuses = phases.map(|phase| json!({"phase": phase, "message": "a step"})).to_vec();
+    statuses.push(json!({"phase": "Restoring", "finishTime": "2026-11-24T03:00:00Z"}));
+    statuses.push(json!({"phase": "Succeeded"}));
+    let stages = [
+        "checking the cluster and the requested data",
+        "backing up the present data",
+        "replacing the members; clients cannot read or write",
+        "clients are served again; backing up the restored data",
+    ];
+    assert_eq!(progress(&statuses, "").await, stages);
+}
+
+#[tokio::test]
+async fn a_stage_that_lasts_is_explained_once() {
+    let stuck = json!({"phase": "Saving", "message": "the store is full"});
+    let lines = progress(&[stuck], "--timeout 22s").await;
+    assert_eq!(lines, ["backing up the present data", "the store is full"]);
 }
 
 #[tokio::test]

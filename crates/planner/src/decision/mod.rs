@@ -3,7 +3,7 @@
 mod without_certificates;
 
 use crate::recovering::{last_resort, no_quorum, recovery, restore};
-use crate::running::{outlook, serving, shutdown};
+use crate::running::{outlook, rollout, serving, shutdown};
 use crate::starting::{adoption, create};
 use crate::stopping::hibernation::{self, Purpose};
 use crate::stopping::{in_place, stalled_restore};
@@ -14,7 +14,11 @@ use crate::values::plan::{Phase, Plan, Requeue};
 /// Decides the next step for one cluster, or why it waits. An unclear observation leads to waiting, never to a change.
 pub fn plan(input: &Input) -> Plan {
     let (prospects, must_stay) = (outlook::prospects(input), shutdown::must_keep_running(input));
-    Plan { prospects, must_stay, ..next_step(input) }
+    let &Input { ref desired, ref observed, now, .. } = input;
+    let stopped_rollout = rollout::stopped(desired, observed, now);
+    let needs_approval =
+        observed.trusted_membership().is_err() && recovery::needs_approval(desired, observed);
+    Plan { needs_approval, stopped_rollout, prospects, must_stay, ..next_step(input) }
 }
 
 fn next_step(input: &Input) -> Plan {
@@ -47,7 +51,7 @@ fn next_step(input: &Input) -> Plan {
             .unwrap_or_else(|| recovery::with_question(input, plan));
     };
     // No recovery begins meanwhile, whatever is approved.
-    plan.question = None;
+    (plan.question, plan.awaits_history) = (None, false);
     // A recorded restore in place overrides `hibernated`: it is true until that restore is given up.
     let is_stopping = input.in_place.desired(desired).hibernated;
     without_certificates::limit(plan, certificates, is_stopping, observed)

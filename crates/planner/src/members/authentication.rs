@@ -36,40 +36,23 @@ pub(crate) fn wait_if_restored_member_refuses(
     number: u32,
 ) -> Option<Plan> {
     let name = desired.cluster.member(number);
-    let consequence = format!("{name} is restored, but clients are not routed to it yet");
+    let consequence = format!("{name} is restored, but clients cannot reach it");
     is_required(observed, number).then(|| wait(desired, number, &consequence))
 }
 
-/// Tells the user what to do about the `unreachable` members, whose revision a recovery waits for. In the messages,
-/// "it" is that revision.
+/// Warns against deleting one of the `unreachable` members, whose revision a recovery waits for, if its etcd runs.
 ///
-/// The usual advice is to declare the member lost. But a member with authentication can never report its revision
-/// without a quorum, since both a login and `auth disable` need one. Its data may be the newest, so the user must copy
-/// that data. A member that runs without answering gets a similar warning, because an etcd that has restarted answers
-/// only once there is a quorum.
-pub(crate) fn advice(desired: &Desired, observed: &Observed, unreachable: &[u32]) -> String {
-    let refusing = unreachable.iter().copied().find(|number| is_required(observed, *number));
-    if let Some(number) = refusing {
-        let name = desired.cluster.member(number);
-        return format!(
-            "{name} cannot report it, because no user can log in without a quorum: do not \
-             delete its pod; copy the file member/snap/db out of its data directory and restore it \
-             into a new cluster"
-        );
-    }
-    let on_volumes = unreachable.iter().any(|number| observed.volumes.contains_key(number));
-    let and_its_pvc = if on_volumes { " and its PersistentVolumeClaim" } else { "" };
-    let how_to_declare_lost = format!(
-        "to declare one lost, delete its pod{and_its_pvc}, and also the Node if that is not ready"
-    );
-    let running = unreachable.iter().copied().find(|number| is_running(observed, *number));
-    let Some(number) = running else { return how_to_declare_lost };
-    let name = desired.cluster.member(number);
-    format!(
-        "{name} cannot report it if its etcd has restarted, because that needs a quorum: it may \
-         have the newest data, so first copy the file member/snap/db out of its data directory; \
-         {how_to_declare_lost}"
-    )
+/// Its data may be the newest. A login needs a quorum, and so does any answer of an etcd that has restarted.
+pub(crate) fn advice(
+    desired: &Desired,
+    observed: &Observed,
+    unreachable: &[u32],
+) -> Option<String> {
+    let runs = |number: &&u32| is_required(observed, **number) || is_running(observed, **number);
+    let name = desired.cluster.member(*unreachable.iter().find(runs)?);
+    Some(format!(
+        "do not delete {name}, but follow docs/runbook.md#a-surviving-member-does-not-answer"
+    ))
 }
 
 /// Whether the member's etcd runs, ready or not. One that refuses the operator is `AuthRequired` instead.
@@ -91,9 +74,8 @@ fn wait(desired: &Desired, number: u32, consequence: &str) -> Plan {
     let name = desired.cluster.member(number);
     let disable_command = desired.etcdctl(&name, "--user=root auth disable");
     let message = format!(
-        "etcd's authentication is on and the operator has no valid credentials: {consequence}; nothing is changed and \
-         no backup is taken until you set spec.auth.rootSecret to a Secret with root's username and password, or turn \
-         authentication off with {disable_command}"
+        "etcd's authentication is on and the operator has no valid credentials: {consequence}; repairs and backups \
+         wait until you set spec.auth.rootSecret, or run {disable_command}"
     );
     Plan::wait(Phase::Failed, Requeue::Later, message)
 }

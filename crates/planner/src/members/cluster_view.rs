@@ -72,7 +72,6 @@ impl<'a> ClusterView<'a> {
         self.members.numbers()
     }
 
-    /// The name of a member for messages.
     pub(crate) fn name(&self, member: &Member) -> String {
         if let Some(number) = member.number {
             return self.desired.cluster.member(number);

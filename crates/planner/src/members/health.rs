@@ -20,7 +20,7 @@ const DISPUTED: &str = "etcd reports that its data differs from the other member
 pub(crate) const AUTH_REQUIRED: &str = "its etcd requires a user and a password";
 
 /// A user changed the labels by which services find the pod.
-pub(crate) const UNLABELLED: &str = "its pod's labels app, etcd_cluster or etcd.coreos.com/cluster-uid were changed, \
+const UNLABELLED: &str = "its pod's labels app, etcd_cluster or etcd.coreos.com/cluster-uid were changed, \
                                      so Services do not select it: revert them, or delete the pod to have it replaced";
 
 /// Time until a failed pod is recreated. Without this delay, a node that refuses every pod would cause a new pod every
@@ -28,10 +28,9 @@ pub(crate) const UNLABELLED: &str = "its pod's labels app, etcd_cluster or etcd.
 pub(crate) const FAILED_POD_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// A pod waits for a volume that only one node has.
-pub(crate) const VOLUME_UNREACHABLE: &str =
+const VOLUME_UNREACHABLE: &str =
     "its pod is pending, because its volume is on a node that is unavailable";
 
-/// The state of a member, and what follows from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MemberHealth {
     /// The member answers, and its data, volume, node and pod have no problem.

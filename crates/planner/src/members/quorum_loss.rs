@@ -7,6 +7,7 @@
 
 use std::cmp::Reverse;
 
+use crate::members::descriptions::few;
 use crate::members::unmanaged::UnmanagedMembers;
 use crate::values::backups::DataPosition;
 use crate::values::desired::Desired;
@@ -44,7 +45,6 @@ pub(crate) struct Survivor {
     is_voter: bool,
 }
 
-/// The state of a member's data.
 #[derive(PartialEq, Eq)]
 enum DataState {
     MayExist,
@@ -137,7 +137,6 @@ impl QuorumLoss {
         !self.gone.is_empty() || !self.left.is_empty()
     }
 
-    /// Whether no member may hold data.
     pub(crate) fn has_no_survivor(&self) -> bool {
         self.survivors.is_empty() && !self.unmanaged.are_left()
     }
@@ -179,16 +178,7 @@ impl QuorumLoss {
     pub(crate) fn message(&self, desired: &Desired) -> String {
         let managed = self.gone.iter().map(|number| desired.cluster.member(*number));
         let gone: Vec<String> = managed.chain(self.unmanaged.lost()).collect();
-        let (names, all) = (gone.join(", "), self.voters);
-        match (gone.len(), all) {
-            (1, 1) => format!("quorum is lost: the only member is gone with its data ({names})"),
-            (1, _) => format!("quorum is lost: 1 of {all} members is gone with its data ({names})"),
-            (count, _) => {
-                format!(
-                    "quorum is lost: {count} of {all} members are gone with their data ({names})"
-                )
-            }
-        }
+        format!("quorum is lost: the data of {} is gone", few(&gone))
     }
 }
 

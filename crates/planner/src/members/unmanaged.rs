@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::members::descriptions::{Awaited, few};
 use crate::values::desired::Desired;
 use crate::values::question::resolve_command;
 use crate::values::record::Record;
@@ -72,23 +73,19 @@ impl UnmanagedMembers {
         self.0.iter().map(UnmanagedMember::name)
     }
 
-    /// The names of the members that are declared lost, including learners.
     pub(crate) fn declared_names(&self) -> impl Iterator<Item = String> {
         self.0.iter().filter(|member| member.is_lost).map(UnmanagedMember::name)
     }
 
-    /// Why the operator waits for the members that are left, or `None` if there is none.
-    pub(crate) fn problem(&self) -> Option<String> {
-        let names = self.are_left().then(|| self.names().join(", "))?;
-        Some(format!("the operator did not add {names}, and cannot check the data there"))
-    }
-
-    /// Tells the user how to end the wait for unmanaged members, or returns `None` if none is left.
-    pub(crate) fn advice(&self, desired: &Desired) -> Option<String> {
-        let problem = self.problem()?;
+    /// The members that are left, and how to end the wait for them. `None` if there is none.
+    pub(crate) fn awaited(&self, desired: &Desired) -> Option<Awaited> {
+        let names = self.are_left().then(|| few(&self.names()))?;
         let them = if self.left().count() == 1 { "it" } else { "them" };
-        let command = resolve_command(&desired.cluster);
-        Some(format!("{problem}: bring {them} back, or declare {them} lost with {command}"))
+        let remedy = format!("bring {them} back, or run {}", resolve_command(&desired.cluster));
+        Some(Awaited {
+            members: format!("{names} (not managed by the operator)"),
+            remedy: Some(remedy),
+        })
     }
 }
 

@@ -80,13 +80,13 @@ pub(crate) fn plan(input: &Input, usual: &Plan) -> Option<Plan> {
         RestoreStage::Saving { .. } => true,
         RestoreStage::Restoring { backup: chosen, .. } => chosen.id == backup.id,
     });
-    let is_approved = continued.is_some() || !recovery::recovery_needs_approval(desired, observed);
+    let is_approved = continued.is_some() || !recovery::needs_approval(desired, observed);
     let from = format!("backup {} and the change log up to revision {}", backup.id, read.revision);
     if is_approved && at_risk.iter().all(|number| given_up.contains(&answer(*number))) {
         // The backup is recorded first. Then the survivors are deleted one at a time.
         let stage = RestoreStage::Restoring { backup: backup.clone(), saved: None };
         let step = match continued {
-            None => Some(recovery::record_recovery(observed, stage)?.0),
+            None => Some(recovery::record_recovery(observed, stage)?),
             Some(it) if it.is_saving() => {
                 Some(Step::SaveRecord(RecordChange::Restore(Restore { stage, ..it.clone() })))
             }

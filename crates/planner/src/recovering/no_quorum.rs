@@ -78,7 +78,7 @@ fn only_member_crashes(input: &Input, loss: &QuorumLoss) -> Option<String> {
     let place = if has_volume { "volume" } else { "pod" };
     let no_refused_backups = BTreeSet::new();
     let Some(backup) = observed.archive.newest(&no_refused_backups) else {
-        return Some(if matches!(observed.archive, Archive::Unknown(_)) {
+        return Some(if matches!(observed.archive, Archive::Unknown(_) | Archive::Diverged) {
             format!(
                 "{problem}, and its {place} may be the only copy of the data, so keep it: read its log, and follow \
                  {RUNBOOK}"

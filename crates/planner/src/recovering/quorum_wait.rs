@@ -1,7 +1,7 @@
 //! Writes the status message while no quorum answers, but enough voters may still return.
 
 use crate::members::authentication;
-use crate::members::descriptions::describe_members;
+use crate::members::descriptions::{describe_members, few};
 use crate::members::quorum_loss::QuorumLoss;
 use crate::values::desired::Desired;
 use crate::values::node::NodeState;
@@ -23,8 +23,8 @@ pub(crate) fn wait_for_quorum(
     if !loss.knows_voters() {
         let problem = untrusted.unwrap_or("there is no quorum");
         let message = format!(
-            "{problem}; the operator does not know the members, so it changes nothing: bring a majority back, or if \
-             no member is left, restore a backup into a new cluster with spec.restore"
+            "{problem}; the operator does not know the members, so it changes nothing: bring a majority back, or \
+             see docs/runbook.md#when-a-recovery-waits"
         );
         return Plan::wait(Phase::NoQuorum, Requeue::Later, message);
     }
@@ -32,22 +32,7 @@ pub(crate) fn wait_for_quorum(
     if let Some(plan) = authentication::wait_if_quorum_refuses(desired, observed, loss) {
         return plan;
     }
-    let mut message =
-        untrusted.map_or_else(|| describe_outage(desired, observed, loss), str::to_owned);
-    // `old_members` are those that an existing etcd had when the operator adopted it, until they are removed. They are
-    // unmanaged too, but get their own advice, because this Cluster may hold the only copy of the data.
-    if !observed.record.old_members.is_empty() {
-        let names = observed.record.old_members.values().cloned().collect::<Vec<_>>().join(", ");
-        message = format!(
-            "{message}; start the old members of the adopted etcd that are down: {names}; if their data is gone, keep \
-             this Cluster and follow docs/runbook.md#the-old-members-were-deleted"
-        );
-        if loss.unmanaged.are_left() {
-            message = format!("{message}, which uses {}", resolve_command(&desired.cluster));
-        }
-    } else if let Some(advice) = loss.unmanaged.advice(desired) {
-        message = format!("{message}; {advice}");
-    }
+    let message = describe_outage(desired, observed, loss, untrusted);
     // A voter without a pod or a volume counts as gone once its etcd no longer answers, and its node has reported as
     // ready since the pod was deleted. Neither triggers a reconcile, so poll.
     let may_be_gone_soon = |number: &u32| {
@@ -58,37 +43,56 @@ pub(crate) fn wait_for_quorum(
     Plan::wait(Phase::NoQuorum, requeue, message)
 }
 
-/// Says which members are down. If all of their pods run, only a log can say why.
-fn describe_outage(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -> String {
-    let awaited = describe_awaited_voters(desired, observed, loss);
-    let outage = match loss.voters {
-        1 => format!("the only member is down: {awaited}"),
-        all => format!(
-            "there is no quorum ({} of {all} members are needed); waiting for {awaited}",
-            quorum(all)
-        ),
+/// Says which members are awaited, with one remedy. Unmanaged members come first, because a question is open for them.
+fn describe_outage(
+    desired: &Desired,
+    observed: &Observed,
+    loss: &QuorumLoss,
+    untrusted: Option<&str>,
+) -> String {
+    let outage = match (untrusted, loss.voters) {
+        (Some(why), _) => why,
+        (None, 1) => "the only member is down",
+        (None, all) => &format!("there is no quorum ({} of {all} members are needed)", quorum(all)),
     };
+    // The old members of an adopted etcd get their own advice, because this Cluster may hold the only copy of the data.
+    let old: Vec<String> = observed.record.old_members.values().cloned().collect();
+    if !old.is_empty() && untrusted.is_none() {
+        let command = loss
+            .unmanaged
+            .are_left()
+            .then(|| format!(", which uses {}", resolve_command(&desired.cluster)));
+        return format!(
+            "{outage}; start the old members {}; if their data is gone, keep this Cluster and follow \
+             docs/runbook.md#the-old-members-were-deleted{}",
+            few(&old),
+            command.unwrap_or_default()
+        );
+    }
+    let managed = describe_members(desired, observed, &loss.left).filter(|_| untrusted.is_none());
+    let unmanaged = loss.unmanaged.awaited(desired);
+    let awaited = || managed.iter().chain(&unmanaged);
+    let members: Vec<&str> = awaited().map(|it| it.members.as_str()).collect();
+    if members.is_empty() {
+        return outage.to_owned();
+    }
+    let remedy = awaited()
+        .rev()
+        .find_map(|it| it.remedy.clone())
+        .or_else(|| where_to_look(desired, observed, loss));
+    let remedy = remedy.map_or_default(|remedy| format!("; {remedy}"));
+    format!("{outage}; waiting for {}{remedy}", members.join(", "))
+}
+
+/// If the pods of all awaited members run, only a log can say why there is no quorum.
+fn where_to_look(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -> Option<String> {
     let runs = |number: &u32| {
         let pod = observed.pods.get(number).filter(|pod| !pod.is_about_to_end());
         let pod = pod.filter(|pod| !matches!(pod.node, NodeState::Away(_)));
         pod.is_some_and(|pod| matches!(pod.state, PodState::Running { .. }))
             && !observed.space.is_defragmenting(*number)
     };
-    let Some(first) = loss.left.first().filter(|_| loss.left.iter().all(runs)) else {
-        return outage;
-    };
+    let first = loss.left.first().filter(|_| loss.left.iter().all(runs))?;
     let (namespace, name) = (&desired.cluster.namespace, desired.cluster.member(*first));
-    format!("{outage}; if this lasts, check the network and `kubectl -n {namespace} logs {name}`")
-}
-
-/// The voters that may come back, with the state of each.
-fn describe_awaited_voters(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -> String {
-    let managed = Some(describe_members(desired, observed, loss.left.iter().copied()));
-    let managed = managed.filter(|managed| !managed.is_empty());
-    let unmanaged = loss
-        .unmanaged
-        .names()
-        .into_iter()
-        .map(|name| format!("{name} (not managed by the operator)"));
-    managed.into_iter().chain(unmanaged).collect::<Vec<_>>().join(", ")
+    Some(format!("if this lasts, check the network and `kubectl -n {namespace} logs {name}`"))
 }

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 
 use crate::members::authentication;
 use crate::members::cluster_view::has_volume;
-use crate::members::descriptions::describe_members;
+use crate::members::descriptions::{Awaited, describe_members};
 use crate::members::quorum_loss::{NO_RESTORE, QuorumLoss};
 use crate::members::unmanaged::Approval;
 use crate::recovering::unusable_backups;
@@ -40,12 +40,16 @@ pub(crate) fn begin(input: &Input, loss: &QuorumLoss) -> Plan {
     match &observed.archive {
         Archive::NoPolicy => {
             let question = unmanaged_question(input, loss).filter(|_| loss.survivors.is_empty());
-            return Plan { question, ..without_policy(desired, loss) };
+            return Plan { question, ..without_policy(input, loss) };
         }
         Archive::Unknown(why) => {
             let when = "the recovery starts once the backup sidecar answers";
-            return wait(format!("{when}, so check its pod if this lasts: {why}"));
+            let name = &desired.cluster.name;
+            return wait(format!(
+                "{when} ({why}); if that takes minutes, check the pod of Deployment {name}-backup-sidecar"
+            ));
         }
+        Archive::Diverged => return Plan::wait_for_history(Phase::QuorumLost, &desired.cluster),
         Archive::Known { .. } => {}
     }
     // One survivor that answers is enough to begin, because the first stage only backs it up. Deleting and restoring
@@ -55,8 +59,10 @@ pub(crate) fn begin(input: &Input, loss: &QuorumLoss) -> Plan {
         None => !loss.unmanaged.are_left(),
     };
     if !can_begin {
-        let question = unmanaged_question(input, loss);
-        return Plan { question, ..wait(no_answer_message(input, loss)) };
+        return Plan {
+            question: unmanaged_question(input, loss),
+            ..wait_for_survivors(input, loss)
+        };
     }
     let Some((stage, how)) = first_stage(input, loss) else {
         return without_backup(input, &message);
@@ -79,12 +85,10 @@ pub(crate) fn begin(input: &Input, loss: &QuorumLoss) -> Plan {
         let plan = wait(format!("{request}: run {}", resolve_command(&desired.cluster)));
         return Plan { question: Some(question), ..plan };
     }
-    let Some((step, first)) = record_recovery(observed, stage) else {
+    let Some(step) = record_recovery(observed, stage) else {
         return wait("all member numbers are used up".into());
     };
-    let first_member = desired.cluster.member(first);
-    let message = format!("{message}; starting the recovery: {how}, as {first_member}");
-    Plan::act(Phase::Recovering, step, message)
+    Plan::act(Phase::Recovering, step, format!("{message}; recovering: {how}"))
 }
 
 /// Adds the question about unmanaged members to the waits before and after [`begin`], which has its own questions.
@@ -112,8 +116,10 @@ pub(crate) fn with_question(input: &Input, plan: Plan) -> Plan {
 /// Asks whether the unmanaged members that are left are lost. The answer also names the managed voters that are gone,
 /// so that it approves the recovery too.
 fn unmanaged_question(input: &Input, loss: &QuorumLoss) -> Option<Question> {
-    let problem = format!("no quorum answers; {}", loss.unmanaged.problem()?);
-    let names = loss.unmanaged.names().join(", ");
+    let names = loss.unmanaged.are_left().then(|| loss.unmanaged.names().join(", "))?;
+    let problem = format!(
+        "no quorum answers; the operator did not add {names}, and cannot check the data there"
+    );
     let of_survivors =
         loss.survivors.iter().filter_map(|survivor| Some(survivor.position?.revision));
     let stored = input.observed.archive.newest(&refused_ids(&input.observed));
@@ -160,34 +166,39 @@ fn lost_writes(loss: &QuorumLoss, stage: &RestoreStage) -> String {
     writes
 }
 
-/// The message while members may hold data, but none of them answers.
-fn no_answer_message(input: &Input, loss: &QuorumLoss) -> String {
+/// Waits while members may hold data, but none of them answers.
+fn wait_for_survivors(input: &Input, loss: &QuorumLoss) -> Plan {
     let unreachable: Vec<u32> = loss.unreachable().collect();
-    format!(
-        "newer data than any backup may still exist, so nothing is deleted or restored until {}",
-        describe_awaited_members(input, loss, &unreachable)
-    )
+    let why = why_wait_for_members(input, loss, &unreachable, "any backup").unwrap_or_default();
+    Plan::wait(Phase::QuorumLost, Requeue::Later, format!("quorum is lost, and {why}"))
 }
 
-/// Completes a message that ends in "until": which members must report their revision, and what the user can do if they
-/// do not. Pods that are simply about to end get no advice.
-pub(crate) fn describe_awaited_members(
+/// Says which members may have newer data `than` a backup, and what the user can do. Unmanaged members come first,
+/// because a question is open for them. `None` if no member is awaited.
+pub(crate) fn why_wait_for_members(
     input: &Input,
     loss: &QuorumLoss,
     unreachable: &[u32],
-) -> String {
+    than: &str,
+) -> Option<String> {
     let &Input { ref desired, ref observed, now, .. } = input;
-    let managed = (!unreachable.is_empty()).then(|| {
-        let states = describe_members(desired, observed, unreachable.iter().copied());
-        let managed = format!("these members report their revision: {states}");
-        if unreachable.iter().all(|number| is_ending_normally(observed, *number, now)) {
-            return format!("{managed}; this wait ends by itself");
+    let Awaited { members, remedy } = loss.unmanaged.awaited(desired).or_else(|| {
+        let awaited = describe_members(desired, observed, unreachable)?;
+        let remedy = authentication::advice(desired, observed, unreachable).or(awaited.remedy);
+        Some(Awaited { remedy, ..awaited })
+    })?;
+    let remedy = match &remedy {
+        _ if !loss.unmanaged.are_left()
+            && unreachable.iter().all(|it| is_ending_normally(observed, *it, now)) =>
+        {
+            "this wait ends by itself"
         }
-        format!("{managed}; {}", authentication::advice(desired, observed, unreachable))
-    });
-    let advice = loss.unmanaged.advice(desired);
-    let unmanaged = advice.map(|advice| format!("all members are back or declared lost; {advice}"));
-    managed.into_iter().chain(unmanaged).collect::<Vec<_>>().join("; and until ")
+        Some(remedy) => remedy,
+        None => "to declare one lost, follow docs/runbook.md#declare-data-lost",
+    };
+    Some(format!(
+        "the recovery waits for {members}, which may have newer data than {than}; {remedy}"
+    ))
 }
 
 /// Whether the member should soon count as gone without a person's help: its pod was deleted, its data goes with the
@@ -216,14 +227,10 @@ fn first_stage(input: &Input, loss: &QuorumLoss) -> Option<(RestoreStage, String
     }
     let (backup, which) = match observed.archive.newest(&refused_ids(observed)) {
         Some(newest) => (newest, "the newest backup"),
-        None => (
-            original_backup(input)?,
-            "the backup that it was created from (it has none of its own yet),",
-        ),
+        None => (original_backup(input)?, "its original backup"),
     };
     let how = format!(
-        "no member has survived, so the cluster is restored from {which} {} (finished {:.0}) and the change log, if there is \
-         one{}",
+        "the cluster is restored from {which} {} (finished {:.0}) and any change log{}",
         backup.id,
         backup.finished,
         unusable_backups::skipped_message(&observed.archive, Some(backup))
@@ -267,14 +274,10 @@ fn without_backup(Input { observed, source, .. }: &Input, message: &str) -> Plan
         RestoreSource::Unresolved(why) => Plan::wait(
             Phase::QuorumLost,
             Requeue::Later,
-            format!(
-                "{message}; no member is left and the cluster has no backup; looking for the one that it was created \
-                 from: {why}"
-            ),
+            format!("{message}; looking for the backup that the cluster was created from: {why}"),
         ),
         RestoreSource::Missing(why) => {
-            let none = "no member is left and the cluster has no backup";
-            unrecoverable(&format!("{message}; {none}{skipped}; {why}"))
+            unrecoverable(&format!("{message}, and there is no backup{skipped}; {why}"))
         }
         // Nothing more can turn up. The first three values offer no backup to restore, and `original_backup` has
         // already ruled out a `Found` one.
@@ -282,14 +285,13 @@ fn without_backup(Input { observed, source, .. }: &Input, message: &str) -> Plan
         | RestoreSource::ToFreeze(_)
         | RestoreSource::Before(_)
         | RestoreSource::Found { .. } => {
-            unrecoverable(&format!("{message}; no member is left and there is no backup{skipped}"))
+            unrecoverable(&format!("{message}, and there is no backup{skipped}"))
         }
     }
 }
 
-/// Returns the step that records the recovery, and the number of the member that it will create. `None` if the numbers
-/// are used up.
-pub(crate) fn record_recovery(observed: &Observed, stage: RestoreStage) -> Option<(Step, u32)> {
+/// Returns the step that records the recovery. `None` if the member numbers are used up.
+pub(crate) fn record_recovery(observed: &Observed, stage: RestoreStage) -> Option<Step> {
     let first = observed.next_number()?;
     let cause = RestoreCause::Recovery(observed.record.recoveries.saturating_add(1));
     let mut refused = refused_ids(observed);
@@ -297,7 +299,7 @@ pub(crate) fn record_recovery(observed: &Observed, stage: RestoreStage) -> Optio
         // Record the newer backups that are skipped as unusable, so that the status lists them.
         refused.extend(unusable_backups::skipped_ids(&observed.archive, backup));
     }
-    Some((Step::SaveRecord(RecordChange::Restore(Restore { cause, first, stage, refused })), first))
+    Some(Step::SaveRecord(RecordChange::Restore(Restore { cause, first, stage, refused })))
 }
 
 /// The IDs of the backups that the recorded recovery could not restore, or has skipped as unusable.
@@ -306,7 +308,7 @@ pub(crate) fn refused_ids(observed: &Observed) -> BTreeSet<String> {
 }
 
 /// Whether the quorum is lost, and a person has yet to approve the recovery.
-pub fn recovery_needs_approval(desired: &Desired, observed: &Observed) -> bool {
+pub(crate) fn needs_approval(desired: &Desired, observed: &Observed) -> bool {
     let loss = QuorumLoss::of(desired, observed, NO_RESTORE);
     loss.is_lost() && why_approval_is_needed(desired, &loss).is_some()
 }
@@ -330,24 +332,21 @@ fn why_approval_is_needed(desired: &Desired, loss: &QuorumLoss) -> Option<&'stat
 
 /// Tells the user what to do in a cluster without `spec.backup`. Nothing can be stored, so the survivors hold the only
 /// copy and are kept.
-fn without_policy(desired: &Desired, loss: &QuorumLoss) -> Plan {
-    let message = loss.message(desired);
+fn without_policy(input: &Input, loss: &QuorumLoss) -> Plan {
+    let (desired, message) = (&input.desired, loss.message(&input.desired));
     let Some(survivor) = loss.with_most_data() else {
-        if let Some(advice) = loss.unmanaged.advice(desired) {
-            let message =
-                format!("{message}; there is no backup policy, so nothing is deleted; {advice}");
-            return Plan::wait(Phase::QuorumLost, Requeue::Later, message);
+        if loss.unmanaged.are_left() {
+            return wait_for_survivors(input, loss);
         }
         return unrecoverable(&format!(
-            "{message}; no member is left, and there is no backup policy: if backups of this cluster exist, set \
-             spec.backup to their location"
+            "{message}, and there is no backup policy: if backups exist, set spec.backup to their location"
         ));
     };
     let member = desired.cluster.member(survivor.number);
-    let by_hand = desired.etcdctl(&member, &format!("snapshot save {member}.db"));
+    let save = desired.etcdctl(&member, &format!("snapshot save {member}.db"));
     let message = format!(
-        "{message}; there is no backup policy, so nothing is deleted: set spec.backup to have the data of {member} \
-         backed up and the cluster recovered from it; or save it by hand with {by_hand}"
+        "{message}; there is no backup policy, so nothing is deleted: save the data of {member} with {save}, then set \
+         spec.backup to recover"
     );
     Plan::wait(Phase::QuorumLost, Requeue::Later, message)
 }
@@ -355,8 +354,7 @@ fn without_policy(desired: &Desired, loss: &QuorumLoss) -> Plan {
 /// There is nothing to restore. Nothing is deleted, and no empty cluster is started.
 pub(crate) fn unrecoverable(why: &str) -> Plan {
     let message = format!(
-        "{why}; everything is kept and nothing starts empty: copy a good backup into the store of spec.backup, or \
-         create a new Cluster with spec.restore"
+        "{why}; nothing is deleted, and no member starts: follow docs/runbook.md#no-usable-backup"
     );
     Plan::wait(Phase::Unrecoverable, Requeue::Later, message)
 }

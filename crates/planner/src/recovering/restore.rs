@@ -32,8 +32,7 @@ pub(crate) fn begin(Input { observed, source, .. }: &Input) -> Plan {
     let backup = match source {
         // Neither value names a backup to restore. `Before` only suggests an alternative to an already recorded one.
         RestoreSource::None | RestoreSource::Before(_) => {
-            let message = "nothing is created until the backup to restore is found".to_owned();
-            return wait(Phase::Creating, message);
+            return wait(Phase::Creating, "looking for the backup to restore".to_owned());
         }
         // The new cluster is to be a copy of a running etcd. That etcd must first be frozen or unfrozen.
         RestoreSource::ToFreeze(should_freeze) => {
@@ -45,11 +44,10 @@ pub(crate) fn begin(Input { observed, source, .. }: &Input) -> Plan {
             return Plan::act(Phase::Creating, Step::SetSourceFrozen(*should_freeze), why);
         }
         RestoreSource::Unresolved(why) => {
-            let message = format!("nothing is created until it is known what to restore: {why}");
-            return wait(Phase::Creating, message);
+            return wait(Phase::Creating, format!("looking for the backup to restore: {why}"));
         }
         RestoreSource::Missing(why) => {
-            let message = format!("nothing is restored, and nothing starts empty: {why}");
+            let message = format!("no member starts, because the restore cannot begin: {why}");
             return wait(Phase::Failed, message);
         }
         RestoreSource::Found { backup } => backup.clone(),
@@ -96,8 +94,7 @@ fn is_no_longer_requested(desired: &Desired, restore: &Restore) -> bool {
 
 fn with_warning(plan: Plan) -> Plan {
     let message = format!(
-        "{}; spec.restore was removed, and the restore continues from the running restore server; if that server \
-         fails, set spec.restore again, because nothing starts empty",
+        "{}; spec.restore was removed, but the restore continues: if it fails, set spec.restore again",
         plan.message
     );
     Plan { message, ..plan }
@@ -255,7 +252,7 @@ impl<'a> RestoreContext<'a> {
 
     fn delete(self, number: u32, why: &str) -> Plan {
         let name = self.input.desired.cluster.member(number);
-        let why = format!("deleting pod {name}, whose data is in the archive: {why}");
+        let why = format!("deleting pod {name}, whose data is in the backup: {why}");
         Plan::act(self.phase(), Step::DeletePod { number }, why)
     }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::members::descriptions::few;
 use crate::values::backups::{Archive, BackupRef, UnusableBackup};
 
 /// The unusable backups that are newer than `chosen`, or all of them if no backup was chosen. The revision decides
@@ -15,8 +16,7 @@ pub(crate) fn newer_unusable<'a>(
 ) -> impl Iterator<Item = &'a UnusableBackup> {
     let unusable = match archive {
         Archive::Known { unusable, .. } => unusable.as_slice(),
-        // Backups are not configured, or the sidecar that lists them does not answer.
-        Archive::NoPolicy | Archive::Unknown(_) => &[],
+        Archive::NoPolicy | Archive::Unknown(_) | Archive::Diverged => &[],
     };
     let is_newer = move |backup: &&UnusableBackup| {
         chosen.is_none_or(|chosen| backup.sort_key() > chosen.sort_key())
@@ -24,29 +24,28 @@ pub(crate) fn newer_unusable<'a>(
     unusable.iter().filter(is_newer)
 }
 
-/// The IDs of the backups that restoring `chosen` skips.
 pub(crate) fn skipped_ids(archive: &Archive, chosen: &BackupRef) -> BTreeSet<String> {
     newer_unusable(archive, Some(chosen)).map(|backup| backup.id.clone()).collect()
 }
 
 /// Names the skipped backups, as the end of a message. Empty if there are none.
 pub(crate) fn skipped_message(archive: &Archive, chosen: Option<&BackupRef>) -> String {
-    let names =
-        newer_unusable(archive, chosen).map(|backup| format!("{} ({})", backup.id, backup.why));
-    let names: Vec<String> = names.collect();
-    if names.is_empty() {
+    let Some(newest) = newer_unusable(archive, chosen).max_by_key(|it| it.sort_key()) else {
         return String::new();
-    }
-    format!("; listed, but not usable: {}", names.join(", "))
+    };
+    let others =
+        newer_unusable(archive, chosen).filter(|it| it.id != newest.id).map(|it| it.id.clone());
+    let names: Vec<String> =
+        [format!("{} ({})", newest.id, newest.why)].into_iter().chain(others).collect();
+    format!("; not usable: {}", few(&names))
 }
 
 /// Returns why `chosen` must not be restored yet: a newer backup may be intact, but cannot be read.
 pub(crate) fn why_must_wait(archive: &Archive, chosen: Option<&BackupRef>) -> Option<String> {
     let backup = newer_unusable(archive, chosen).find(|backup| backup.is_unread)?;
     Some(format!(
-        "nothing older is restored in place of backup {}, which may be intact ({}); make it readable: \
-         add its key, revert a change of spec.backup.encryption, or upgrade the operator; an older backup is restored \
-         only if you move this one out of the store",
+        "backup {} may be intact but cannot be read ({}), so no older one is restored: see \
+         docs/runbook.md#when-a-recovery-waits",
         backup.id, backup.why
     ))
 }

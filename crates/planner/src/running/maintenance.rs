@@ -30,6 +30,8 @@ use crate::values::observed::{Member, quorum};
 use crate::values::plan::{Decision, Phase, PlannedStep, Step};
 use crate::values::question::Question;
 
+pub(crate) use crate::running::maintenance::full::is_full;
+
 /// Time until a failed task is tried again. It doubles with each failure that follows.
 const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(10);
 /// The longest time between two tries is 2⁷ times the first, which is most of a day.
@@ -58,7 +60,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     }
     let obstacle = obstacle(view);
     // Full means that a NOSPACE alarm is active, whatever the sizes are now.
-    if full::is_full(view) {
+    if is_full(view) {
         let Some(why) = obstacle else { return full::next(view) };
         let wait = format!("freeing space in the databases is postponed: {why}");
         return full::clear_alarm(view).map(Some).ok_or(wait);
@@ -86,12 +88,12 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
 
 /// The step of [`next`], if etcd refuses writes.
 pub(crate) fn end_outage(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    full::is_full(view).then(|| next(view).ok()?)?
+    is_full(view).then(|| next(view).ok()?)?
 }
 
 /// The question that [`next`] waits on. It is asked only while the answer could be carried out.
 pub(crate) fn question(view: &ClusterView<'_>) -> Option<Question> {
-    let may_act = full::is_full(view)
+    let may_act = is_full(view)
         && !is_running(view)
         && obstacle(view).is_none()
         && end_outage(view).is_none();
@@ -142,7 +144,6 @@ pub(crate) fn is_defragmenting(view: &ClusterView<'_>, member: &Member) -> bool 
     has_defragment_task && matches!(view.health(member), MemberHealth::Waiting(_))
 }
 
-/// Whether a task is running.
 pub(crate) fn is_running(view: &ClusterView<'_>) -> bool {
     view.observed.space.running.is_some()
 }
@@ -153,7 +154,7 @@ fn obstacle(view: &ClusterView<'_>) -> Option<String> {
         return Some(failure);
     }
     // A learner that is down may stay so for ever. It has no vote, so a full database does not wait for it.
-    if view.learners().any(|learner| is_healthy(view, learner) || !full::is_full(view)) {
+    if view.learners().any(|learner| is_healthy(view, learner) || !is_full(view)) {
         return Some("a member is joining".into());
     }
     // Only a change of image that is under way counts. A recorded rollout does not, so that a full database need not

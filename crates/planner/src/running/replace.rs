@@ -21,7 +21,10 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
             return None;
         }
         // For the leader, this step moves the leadership first.
-        view.remove(member, view.health(member).why()?)
+        view.remove(
+            member,
+            &format!("it is down and being replaced ({})", view.health(member).why()?),
+        )
     })
 }
 

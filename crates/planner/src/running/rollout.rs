@@ -36,8 +36,7 @@ use crate::values::revision::{Image, MemberRevision, Rollout, TEMPLATE_CHANGE};
 
 pub(crate) use crate::running::rollout::next::being_replaced;
 pub(crate) use crate::running::rollout::prepare::image_to_pull;
-pub(crate) use crate::running::rollout::problem::failed_template;
-pub use crate::running::rollout::problem::{rollout_needs_user, rollout_problem};
+pub(crate) use crate::running::rollout::problem::stopped;
 pub use crate::running::rollout::refusal::refusal_needs_user;
 pub(crate) use crate::running::rollout::rollback::{
     fail_template, fail_template_without_quorum, roll_back, roll_back_without_quorum,

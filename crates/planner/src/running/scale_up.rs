@@ -80,7 +80,6 @@ fn staying(view: &ClusterView<'_>) -> BTreeSet<u32> {
     view.numbers().into_iter().filter(|number| Some(*number) != overdue).collect()
 }
 
-/// How many new members are wanted.
 fn missing(view: &ClusterView<'_>) -> usize {
     let overdue = usize::from(view.overdue().is_some());
     wanted_members(view).saturating_add(overdue).saturating_sub(view.count())
@@ -194,7 +193,6 @@ fn can_join(view: &ClusterView<'_>, number: u32, pod: &MemberPod) -> bool {
     pod.node.works() && waits && !pod.is_about_to_end() && !pod.marked && !has_failed
 }
 
-/// What this waiting pod waits for.
 fn message(view: &ClusterView<'_>, number: u32) -> Option<String> {
     let name = view.desired.cluster.member(number);
     let pod = view.observed.pods.get(&number)?;

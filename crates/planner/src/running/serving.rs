@@ -18,7 +18,7 @@
 //! The crate defines the [terms](crate#terms).
 
 use crate::members::cluster_view::ClusterView;
-use crate::members::descriptions::{last_attempt, list};
+use crate::members::descriptions::{few, last_attempt};
 use crate::members::health::MemberHealth;
 use crate::members::revisions::revision;
 use crate::running::shutdown::wanted_members;
@@ -35,23 +35,16 @@ use crate::values::plan::{Decision, Phase, Plan, PlannedStep, RecordChange, Requ
 use crate::values::prospect::{Exception, Prospect};
 use crate::values::question::resolve_command;
 
-/// Returns the step of the first rule that has one. Without any, the message lists what the members and the rules wait
-/// for.
+/// Returns the step of the first rule that has one. Without any, the message names the wait that matters most.
 pub(crate) fn plan(input: &Input, members: &Members) -> Plan {
-    let (desired, observed) = (&rollout::at_held_size(input), &input.observed);
+    let desired = &rollout::at_held_size(input);
     let view = ClusterView { desired, ..ClusterView::of(input, members) };
     let phase = phase(&view);
     let is_healthy = phase == Phase::Running && !maintenance::is_running(&view);
     // Correct the phase for the status: a member that is being defragmented is no reason for `Healing`, and a rollout
     // shows as `Upgrading`.
     let phase = rollout::phase(&view, maintenance::phase(&view, phase));
-    let mut waits = problems(&view);
-    let mut step_of = |decision: Decision| {
-        decision.unwrap_or_else(|why| {
-            waits.push(why);
-            None
-        })
-    };
+    let mut waits = Waits::default();
     // Every plan names the image to pull in advance for the next member of a rollout, whichever step wins.
     let image_to_pull = rollout::image_to_pull(&view);
     let step = record_served(&view)
@@ -65,7 +58,7 @@ pub(crate) fn plan(input: &Input, members: &Members) -> Plan {
         .or_else(|| rollout::fail_template(&view))
         .or_else(|| replace::leftover_pod(&view))
         .or_else(|| replace::leftover_volume(&view))
-        .or_else(|| step_of(scale_down::next(&view)))
+        .or_else(|| step_of(scale_down::next(&view), &mut waits.scale_down))
         .or_else(|| succession::step(&view))
         .or_else(|| return_on_volume::step(&view))
         .or_else(|| replace::step(&view))
@@ -75,12 +68,12 @@ pub(crate) fn plan(input: &Input, members: &Members) -> Plan {
         .or_else(|| promote(&view))
         .or_else(|| maintenance::end_outage(&view))
         .or_else(|| rollout::go_first(&view))
-        .or_else(|| step_of(scale_up::next(&view)))
-        .or_else(|| step_of(adoption::next(&view)))
+        .or_else(|| step_of(scale_up::next(&view), &mut waits.scale_up))
+        .or_else(|| step_of(adoption::next(&view), &mut waits.adoption))
         // Moves a member off a node that it shares with another one.
         .or_else(|| spread::step(&view, is_healthy))
-        .or_else(|| step_of(maintenance::next(&view)))
-        .or_else(|| step_of(rollout::next(&view, is_healthy)));
+        .or_else(|| step_of(maintenance::next(&view), &mut waits.maintenance))
+        .or_else(|| step_of(rollout::next(&view, is_healthy), &mut waits.rollout));
     // It stays open beside a step, because a pod may be refused again and again.
     let question = maintenance::question(&view).or_else(|| succession::question(&view));
     if let Some((step, mut why)) = step {
@@ -96,16 +89,50 @@ pub(crate) fn plan(input: &Input, members: &Members) -> Plan {
         }
         return Plan { image_to_pull, question, ..Plan::act(phase, step, why) };
     }
-    waits.extend(rollout::failed_template(desired, observed));
-    // While upgrading, only the member whose turn it is can be down, and the rollout's problem says why. A full
-    // database is a problem of its own.
-    if phase == Phase::Upgrading
-        && let Some(problem) = rollout::rollout_problem(desired, observed, view.now)
-        && maintenance::next(&view).is_ok()
-    {
-        waits = vec![problem];
+    Plan { image_to_pull, question, ..wait(&view, phase, waits.message(&view, phase)) }
+}
+
+#[derive(Default)]
+struct Waits {
+    scale_down: Option<String>,
+    scale_up: Option<String>,
+    adoption: Option<String>,
+    maintenance: Option<String>,
+    rollout: Option<String>,
+}
+
+fn step_of(decision: Decision, wait: &mut Option<String>) -> Option<PlannedStep> {
+    decision.map_err(|why| *wait = Some(why)).ok()?
+}
+
+impl Waits {
+    /// Chooses what to report. A member's problem comes first, and is followed by at most one short consequence.
+    fn message(self, view: &ClusterView<'_>, phase: Phase) -> Option<String> {
+        let stopped = rollout::stopped(view.desired, view.observed, view.now).map(|it| it.why);
+        // The operator says that etcd is full before this message, so nothing is added then.
+        let is_full = maintenance::is_full(view);
+        // While upgrading, only the member whose turn it is can be down, and the rollout's problem says why.
+        if phase == Phase::Upgrading && stopped.is_some() && !is_full {
+            return stopped;
+        }
+        // A full database does not wait for a learner that is down.
+        let worst = worst_problem(view)
+            .filter(|(member, _)| !(is_full && member.learner && self.maintenance.is_some()));
+        let (problem, consequence) = if let Some((member, problem)) = worst {
+            let rollout = self
+                .rollout
+                .filter(|_| stopped.is_none() && !(member.learner && has_failed(view, member)));
+            (problem, self.scale_down.filter(|_| !is_unusual(view, member)).or(rollout))
+        } else if is_full || maintenance::is_running(view) {
+            return self.maintenance;
+        } else if let Some(problem) = self.scale_down.or(self.scale_up) {
+            (problem, None)
+        } else {
+            return self.adoption.or(stopped).or(self.rollout).or(self.maintenance);
+        };
+        let consequence = adoption::quorum_warning(view).or(consequence).filter(|_| !is_full);
+        Some(format!("{problem}{}", consequence.map_or_default(|it| format!("; {it}"))))
     }
-    Plan { image_to_pull, question, ..wait(&view, phase, &waits) }
 }
 
 /// Records that the cluster serves, with its etcd cluster ID. The status lacks that if it was lost, or if the operator
@@ -165,11 +192,11 @@ fn phase(view: &ClusterView<'_>) -> Phase {
     }
 }
 
-/// Builds the plan when no rule has a step. `waits` are the messages of the members and the rules.
-fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
+/// Builds the plan when no rule has a step. `why` is what a member or a rule waits for.
+fn wait(view: &ClusterView<'_>, phase: Phase, why: Option<String>) -> Plan {
     let voters = view.voters_toward_size();
     let size = view.desired.size;
-    if waits.is_empty() && phase == Phase::Running {
+    if why.is_none() && phase == Phase::Running {
         let all = if size == 1 { "the only member is" } else { &format!("all {size} members are") };
         // Warns if members share a node.
         let sharing = view.input.sharing.message.iter().map(|message| format!("; {message}"));
@@ -177,13 +204,13 @@ fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
         // `AtRest` reconciles again in minutes, `Later` in seconds, and `Soon` in less than a second.
         return Plan::wait(phase, Requeue::AtRest, message);
     }
-    let message = match waits {
-        [] if voters > size => {
+    let message = match why {
+        Some(why) => why,
+        None if voters > size => {
             format!("going back from {voters} members to {size} once those that stay are ready")
         }
-        [] if size == 1 => "waiting for the only member".to_owned(),
-        [] => format!("{voters} of {size} members are voting"),
-        waits => waits.join("; "),
+        None if size == 1 => "waiting for the only member".to_owned(),
+        None => format!("{voters} of {size} members are voting"),
     };
     let is_joining = view.count() < size || view.learners().next().is_some();
     let is_brief_wait = phase == Phase::Upgrading || maintenance::is_running(view) || is_joining;
@@ -196,32 +223,24 @@ fn needs_user(view: &ClusterView<'_>) -> Option<String> {
     unmanaged.find_map(|member| problem(view, member, &view.name(member)))
 }
 
-/// What is wrong with the members. Those with the same problem are named together. Beside a member that has failed,
-/// the others are left to their rows in the status.
-fn problems(view: &ClusterView<'_>) -> Vec<String> {
-    // Two members have the same problem if their messages are equal for the name "". Each group has that message, one
-    // member to build the final message from, and all names.
-    let mut groups: Vec<(String, &Member, Vec<String>)> = Vec::new();
-    for member in view.all() {
-        let Some(words) = problem(view, member, "") else { continue };
-        match groups.iter_mut().find(|(other, ..)| *other == words) {
-            Some((.., names)) => names.push(view.name(member)),
-            None => groups.push((words, member, vec![view.name(member)])),
-        }
-    }
-    let has_failed = |member: &Member| {
-        !matches!(view.health(member), MemberHealth::Waiting(_) | MemberHealth::Return(_))
-            || is_unusual(view, member)
-    };
-    let failed = groups.iter().position(|(_, member, _)| has_failed(member));
-    if let Some(first) = failed {
-        groups = vec![groups.swap_remove(first)];
-    }
-    let messages = groups.iter().filter_map(|(_, member, names)| {
-        let each = if names.len() > 1 { "each of " } else { "" };
-        problem(view, member, &format!("{each}{}", list(names)))
-    });
-    messages.collect()
+/// The member whose problem matters most, and its message, which also names the members with the same problem. The
+/// others are left to their rows in the status.
+fn worst_problem<'a>(view: &ClusterView<'a>) -> Option<(&'a Member, String)> {
+    let all = view.all().filter_map(|member| Some((member, problem(view, member, "")?)));
+    let all: Vec<(&Member, String)> = all.collect();
+    let asked_about = succession::asked_about(view);
+    let (member, words) = all.iter().min_by_key(|(member, _)| {
+        (asked_about != Some(*member), !has_failed(view, member), member.learner)
+    })?;
+    let same = all.iter().filter(|(_, other)| other == words);
+    let names: Vec<String> = same.map(|(member, _)| view.name(member)).collect();
+    let each = if names.len() > 1 { "each of " } else { "" };
+    Some((member, problem(view, member, &format!("{each}{}", few(&names)))?))
+}
+
+fn has_failed(view: &ClusterView<'_>, member: &Member) -> bool {
+    !matches!(view.health(member), MemberHealth::Waiting(_) | MemberHealth::Return(_))
+        || is_unusual(view, member)
 }
 
 /// What is wrong with a member that is called `name`, and what happens next.
@@ -230,28 +249,27 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
         MemberHealth::Healthy => None,
         // A member does not answer while it is being defragmented, so that is expected.
         MemberHealth::Waiting(_) if maintenance::is_defragmenting(view, member) => None,
-        MemberHealth::Waiting(_) if member.learner && !member.started && !is_unusual(view, member) => {
+        MemberHealth::Waiting(_)
+            if member.learner && !member.started && !is_unusual(view, member) =>
+        {
             let advice = adoption::advice_for_learner(view, member).unwrap_or_default();
             Some(format!("waiting for {name} to start{advice}"))
         }
         MemberHealth::Waiting(why) | MemberHealth::Return(why) if !is_unusual(view, member) => {
             Some(format!("{name}: {why}"))
         }
-MemberHealth::Waiting(why) | MemberHealth::Return(why) | MemberHealth::Lost(why) => {
+        MemberHealth::Waiting(why) | MemberHealth::Return(why) | MemberHealth::Lost(why) => {
             let next = what_follows(view, member).map(|next| format!("; {next}"));
             let (why, hint) = (why.trim_end_matches('.'), where_to_look(view, member));
             Some(format!("{name}: {why}{}{}", hint.unwrap_or_default(), next.unwrap_or_default()))
         }
-        MemberHealth::Unmanaged if view.is_old(member) => (!member.healthy).then(|| {
-            // At this step of an adoption the user stops the old members, so do not advise a restart.
-            if adoption::old_members_may_stop(view) {
-                return format!("{name} does not answer, which is expected if you have stopped it");
-            }
-            format!(
-                "{name} does not answer: start it again, or remove it with `etcdctl member remove {:x}`",
-                member.id
-            )
-        }),
+        // At one step of an adoption the user stops the old members, which is then no problem.
+        MemberHealth::Unmanaged if view.is_old(member) => {
+            let remove = format!("`etcdctl member remove {:x}`", member.id);
+            (!member.healthy && !adoption::old_members_may_stop(view)).then(|| {
+                format!("{name} does not answer: start it again, or remove it with {remove}")
+            })
+        }
         MemberHealth::Unmanaged => Some(format!(
             "{name} was not added by the operator, so no other member is added: remove it with {}",
             etcdctl_command(&view.desired.cluster, &format!("member remove {:x}", member.id))
@@ -273,32 +291,41 @@ fn where_to_look(view: &ClusterView<'_>, member: &Member) -> Option<String> {
     let is_pending = matches!(view.pod(member)?.state, PodState::Pending(_));
     let has_node = revision(view, member)?.unschedulable.is_none();
     let (namespace, name) = (&view.desired.cluster.namespace, view.name(member));
-    (is_pending && has_node).then(|| format!(" (see `kubectl -n {namespace} describe pod {name}`)"))
+    // The message of a last attempt has this command already.
+    let is_last =
+        member.learner && view.prospect(member) == Some(Prospect::Kept(Exception::NoPlace));
+    (is_pending && has_node && !is_last)
+        .then(|| format!(" (see `kubectl -n {namespace} describe pod {name}`)"))
 }
 
 /// What becomes of a member that is not healthy. `None` if the description of its problem or of another member says so.
 fn what_follows(view: &ClusterView<'_>, member: &Member) -> Option<String> {
     Some(match view.prospect(member)? {
+        Prospect::Kept(Exception::OwnVolume) if succession::asked_about(view) == Some(member) => {
+            format!(
+                "its successor needs its volume or its share of a quota: run {}",
+                resolve_command(&view.desired.cluster)
+            )
+        }
+        // That etcd refuses writes matters more.
+        _ if maintenance::is_full(view) => return None,
         Prospect::ReplacedAt(until) => {
             format!("it will be replaced at {} unless it recovers", until.strftime("%H:%M:%SZ"))
         }
-        Prospect::Removed => {
-            "it will be replaced as soon as the other members have a healthy quorum".into()
-        }
+        Prospect::Removed => "it will be replaced once the others have a healthy quorum".into(),
         Prospect::Succeeded => {
-            "it will be replaced as soon as the pod of its successor has started".into()
+            "it will be replaced once the pod of its successor has started".into()
         }
         Prospect::Kept(Exception::NoPlace) if member.learner => last_attempt(view, member.number?),
         Prospect::Kept(Exception::NoPlace) => match &view.observed.pod_refusal {
-            Some(it) => format!("it is kept, because Kubernetes refuses its successor: {}", it.message),
+            Some(it) => {
+                format!("it is kept, because Kubernetes refuses its successor: {}", it.message)
+            }
             None => "it is kept until there is a place for its successor".into(),
         },
-        Prospect::Kept(Exception::OwnVolume) => format!(
-            "its successor needs its volume or its share of a quota: run {}",
-            resolve_command(&view.desired.cluster)
-        ),
         Prospect::Kept(Exception::OwnAccess) if !member.healthy => {
-            "it is not replaced while it may take part in the cluster: check that the operator can reach its pod".into()
+            "it is kept, because it may be serving: check that the operator can reach its pod"
+                .into()
         }
         Prospect::Kept(_) => return None,
     })

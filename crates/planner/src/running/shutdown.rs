@@ -22,7 +22,6 @@ use crate::values::record::RestoreStage;
 /// How long a leaving member waits for a successor that cannot be scheduled, if the others hold a quorum.
 const SCHEDULING_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
-/// Where a member keeps its data.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DataLocation {
     Pod,

@@ -55,11 +55,15 @@ pub(crate) fn yields_its_node(view: &ClusterView<'_>, member: &Member) -> bool {
         && matches!(view.in_the_way(member), Some(InTheWay::Pod(since)) if is_recent(since))
 }
 
+/// The voter whose volume [`question`] is about.
+pub(crate) fn asked_about<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
+    view.overdue()
+        .filter(|voter| view.prospect(voter) == Some(Prospect::Kept(Exception::OwnVolume)))
+}
+
 /// Asks whether to delete a volume that is in its successor's way.
 pub(crate) fn question(view: &ClusterView<'_>) -> Option<Question> {
-    let is_asked =
-        |voter: &&Member| view.prospect(voter) == Some(Prospect::Kept(Exception::OwnVolume));
-    let voter = view.overdue().filter(is_asked)?;
+    let voter = asked_about(view)?;
     let name = view.name(voter);
     let (lack, otherwise, then) = match &view.observed.pod_refusal {
         Some(refusal) if refusal.fits_without == voter.number => (

@@ -52,7 +52,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     }
     let mut old: Vec<&Member> = view.all().filter(|member| view.is_old(member)).collect();
     if !are_new_members_ready(view) {
-        return quorum_warning(view, &old).map_or(Ok(None), Err);
+        return quorum_warning(view).map_or(Ok(None), Err);
     }
     // An old member that does not answer is removed first, because that costs no healthy vote.
     old.sort_by_key(|member| (member.healthy, member.id));
@@ -77,53 +77,38 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
 
 /// Warns if the new members have no quorum without the old ones, because the user may be about to delete those. If the
 /// old etcd is a Helm subchart, even the upgrade that moves the clients deletes them.
-fn quorum_warning(view: &ClusterView<'_>, old: &[&Member]) -> Option<String> {
-    let voters = view.voters().count();
+pub(crate) fn quorum_warning(view: &ClusterView<'_>) -> Option<String> {
     let new = view.managed().filter(|member| !member.learner && view.is_healthy(member)).count();
-    (!old.is_empty() && new < quorum(voters)).then(|| {
-        format!(
-            "the old members are needed for a quorum, because healthy new members have {new} of {voters} votes: keep \
-             the old ones running"
-        )
-    })
+    let are_needed =
+        view.all().any(|member| view.is_old(member)) && new < quorum(view.voters().count());
+    are_needed.then(|| "the old members are needed for a quorum: keep them running".to_owned())
 }
 
 /// Tells the user how to finish the adoption once all new members vote.
 fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> String {
     let size = view.desired.size;
-    let names = old.iter().map(|member| view.name(member)).collect::<Vec<_>>().join(", ");
-    let old_voters = old.iter().filter(|member| !member.learner).count();
-    let healthy = old.iter().filter(|member| !member.learner && member.healthy).count();
-    // Going back is offered only while the old members have a quorum among themselves. Otherwise the new members may
-    // hold the only copy of the data.
-    let way_back = if healthy >= quorum(old_voters) {
-        "; to go back instead, delete this Cluster while the old members still run"
-    } else {
-        ""
-    };
+    let old_voters = || old.iter().filter(|member| !member.learner);
     let new = if size == 1 { "the new member is" } else { &format!("all {size} new members are") };
-    let voting = format!("{new} voting alongside {names}");
-    let resolve = resolve_command(&view.desired.cluster);
-    let removal = format!("run {resolve} to remove the old ones{way_back}");
-    match quorum_warning(view, old) {
+    let removal = format!("run {} to remove the old ones", resolve_command(&view.desired.cluster));
+    match quorum_warning(view) {
         // Raising the size helps, because more new voters than old ones would be a quorum by themselves.
-        Some(warning) => {
-            format!("{warning}, or first raise spec.size above {old_voters}; {voting}: {removal}")
-        }
+        Some(warning) => format!(
+            "{warning} (a spec.size above {} would end that need); once your clients have moved, {removal}",
+            old_voters().count()
+        ),
         // The user stops the old members first, because one that restarts after its removal can form an empty etcd.
-        None if healthy > 0 => {
-            format!("{voting}: move your clients, stop the old members, and then {removal}")
+        None if old_voters().any(|member| member.healthy) => {
+            format!("{new} voting: move your clients, stop the old members, and then {removal}")
         }
-        None => format!("{voting}: {removal}"),
+        None => format!("{new} voting: {removal}"),
     }
 }
 
 /// Whether the adoption has reached the step at which the user stops the old members.
 pub(crate) fn old_members_may_stop(view: &ClusterView<'_>) -> bool {
-    let old: Vec<&Member> = view.all().filter(|member| view.is_old(member)).collect();
     view.desired.adopts == Some(OldMembers::Stay)
         && are_new_members_ready(view)
-        && quorum_warning(view, &old).is_none()
+        && quorum_warning(view).is_none()
 }
 
 /// Returns advice, as the end of a message, for a learner that is slow to start during an adoption.

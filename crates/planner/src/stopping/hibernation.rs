@@ -20,7 +20,7 @@ mod waking;
 use crate::members::cluster_view::ClusterView;
 use crate::values::desired::Desired;
 use crate::values::input::Input;
-use crate::values::observed::Observed;
+use crate::values::observed::{Members, Observed};
 use crate::values::plan::{Phase, Plan, Step};
 
 pub(crate) use freeze::has_staying_quorum;
@@ -82,11 +82,24 @@ pub(crate) fn plan(input: &Input, purpose: Purpose, keep_running: impl FnOnce() 
             let plan = keep_running();
             let who =
                 if purpose == Purpose::Restore { "an EtcdRestore" } else { "spec.hibernated" };
-            let message = format!("{}; {who} is waiting: {why}", plan.message);
+            let message = if is_routine(input, &plan) {
+                format!("{who} is waiting: {why}")
+            } else {
+                format!("{}; {who} is waiting", plan.message)
+            };
             // The message of a step is logged as its reason, so only a plan that waits mentions the obstacle.
             if plan.step.is_some() { plan } else { Plan { message, ..plan } }
         }
     }
+}
+
+/// Whether the plan's message may give way to the reason for which a request waits: no member is down, etcd has no
+/// alarm, and nothing is asked.
+pub(super) fn is_routine(input: &Input, plan: &Plan) -> bool {
+    let is_well = |members: &Members| members.members.iter().all(|member| member.healthy);
+    let is_well = input.observed.trusted_membership().is_ok_and(is_well);
+    plan.phase == Phase::Hibernated
+        || is_well && input.observed.space.alarms.is_empty() && plan.question.is_none()
 }
 
 /// Reports a missing quorum as part of waking up, if the members were stopped and are wanted again. They are then

@@ -71,7 +71,7 @@ impl<'a> Stage<'a> {
 }
 
 /// Records the requested restore. Until that is possible, the cluster follows the plan that it has `without_request`.
-/// If that plan has no step, its message also says why the request waits.
+/// If that plan has no step, its message says that the request waits.
 pub(crate) fn begin(input: &Input, requested: &InPlaceRestore, without_request: Plan) -> Plan {
     let preflight = &input.preflight;
     // A `preflight.failure`, such as a webhook that is down, may pass, so the request waits. A `preflight.refusal` is
@@ -80,10 +80,15 @@ pub(crate) fn begin(input: &Input, requested: &InPlaceRestore, without_request: 
     match obstacle(input).or_else(|| preflight.failure.clone()) {
         None => save_record(Some(requested.clone()), "recording the request to restore in place"),
         Some(_) if without_request.step.is_some() => without_request,
-        Some(why) => Plan {
-            message: format!("{}; an EtcdRestore is waiting: {why}", without_request.message),
-            ..without_request
-        },
+        // A problem of the cluster itself matters more than the request.
+        Some(why) => {
+            let message = if hibernation::is_routine(input, &without_request) {
+                format!("an EtcdRestore is waiting: {why}")
+            } else {
+                format!("{}; an EtcdRestore is waiting", without_request.message)
+            };
+            Plan { message, ..without_request }
+        }
     }
 }
 
@@ -107,7 +112,7 @@ fn obstacle(input: &Input) -> Option<String> {
     }
     match &observed.archive {
         Archive::NoPolicy => Some("set spec.backup, so that the present data can be stored".into()),
-        Archive::Unknown(why) => Some(format!("the backup sidecar does not answer: {why}")),
+        it @ (Archive::Unknown(_) | Archive::Diverged) => Some(it.why_unknown()),
         Archive::Known { .. } => {
             // An adoption, a member that was added by hand or an unfinished rollout prevents stopping all members.
             hibernation::obstacle(&ClusterView::of(input, members))
@@ -226,13 +231,10 @@ fn why_no_first_member(observed: &Observed, preflight: &Preflight) -> Option<Str
     preflight.why_no_new_member().or_else(|| preflight.unbound.clone())
 }
 
-/// Why the restore waits no longer for the present data to be stored.
 fn why_saving_failed(observed: &Observed, waited: SignedDuration) -> Option<String> {
     let (limit, why) = match &observed.archive {
         Archive::NoPolicy => return Some("spec.backup was removed".into()),
-        Archive::Unknown(why) => {
-            (START_TIMEOUT, format!("the backup sidecar does not answer: {why}"))
-        }
+        it @ (Archive::Unknown(_) | Archive::Diverged) => (START_TIMEOUT, it.why_unknown()),
         Archive::Known {
             order: order @ (OrderState::Uploading | OrderState::Stored(_)), ..
         } => (SAVE_TIMEOUT, order.message()),

@@ -56,8 +56,9 @@ fn overdue(
     let waited = now.duration_since(saved.finished.max(recorded.began));
     match &observed.archive {
         Archive::NoPolicy => Some("spec.backup was removed".into()),
-        Archive::Unknown(why) => (waited >= SIDECAR_TIMEOUT)
-            .then(|| format!("the backup sidecar does not answer: {why}")),
+        it @ (Archive::Unknown(_) | Archive::Diverged) => {
+            (waited >= SIDECAR_TIMEOUT).then(|| it.why_unknown())
+        }
         Archive::Known { .. } => (waited >= STOP_TIMEOUT).then(|| {
             format!("the members have not stopped {STOP_TIMEOUT:#} after the last backup")
         }),

@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
+/// How messages name [`Archive::Diverged`].
+pub(crate) const DIVERGED: &str = "etcd's data went back without a restore";
+
 /// The backups of this cluster. [`RestoreSource`] is the one backup, usually another cluster's, that its data is from.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Archive {
@@ -14,6 +17,9 @@ pub enum Archive {
     NoPolicy,
     /// The sidecar does not answer, for this reason.
     Unknown(String),
+    /// The backups belong to several histories, because etcd's data went back without a restore. Until a person has
+    /// chosen one, they count as unknown.
+    Diverged,
     /// The sidecar has answered. It was asked for the order's state before the list, so the backup of a stored order is
     /// in the list.
     Known {
@@ -117,7 +123,6 @@ pub enum OrderState {
 }
 
 impl OrderState {
-    /// Describes the order's progress for the status.
     pub(crate) fn message(&self) -> String {
         match self {
             Self::Pending { why: Some(why) } | Self::Failed { why, .. } => {
@@ -203,7 +208,15 @@ impl Archive {
     pub fn backups(&self) -> &[BackupRef] {
         match self {
             Self::Known { backups, .. } => backups,
-            Self::NoPolicy | Self::Unknown(_) => &[],
+            Self::NoPolicy | Self::Unknown(_) | Self::Diverged => &[],
+        }
+    }
+
+    /// Why the backups of a cluster with a backup policy are not known.
+    pub(crate) fn why_unknown(&self) -> String {
+        match self {
+            Self::Unknown(why) => format!("the backup sidecar does not answer: {why}"),
+            _ => DIVERGED.to_owned(),
         }
     }
 
@@ -228,7 +241,6 @@ impl Archive {
         self
     }
 
-    /// Whether this backup is stored.
     pub(crate) fn holds(&self, backup: &BackupRef) -> bool {
         // `applied` is left out of the comparison, because a status or a list from an earlier release lacks it.
         let is_same =

@@ -58,7 +58,6 @@ pub enum UnusableCertificates {
 }
 
 impl UnusableCertificates {
-    /// What is wrong, and what the user has to do.
     pub(crate) fn message(&self) -> &str {
         match self {
             Self::OfMembers(message) | Self::OfOperator(message) => message,

@@ -59,7 +59,7 @@ impl Modes {
         Some(match self.wanted_tls.filter(|wanted| *wanted != present)? {
             TlsMode::Plain => "to turn TLS off",
             TlsMode::Both => "to serve clients with and without TLS",
-            TlsMode::Secure => "to refuse plain clients",
+            TlsMode::Secure => "so that clients must use TLS",
         })
     }
 }

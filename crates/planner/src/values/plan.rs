@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::values::backups::BackupRef;
+use crate::values::backups::{BackupRef, DIVERGED};
 use crate::values::databases::Alarm;
+use crate::values::names::ClusterName;
 use crate::values::prospect::Prospect;
-use crate::values::question::Question;
+use crate::values::question::{Question, resolve_command};
 use crate::values::record::{FailedTemplate, Hibernation, InPlaceRestore, Restore, RunningCluster};
 use crate::values::revision::{Image, Rollout};
 use crate::values::version::Version;
@@ -23,6 +24,12 @@ pub struct Plan {
     pub image_to_pull: Option<ImageToPull>,
     /// What a person must decide before the operator can go on.
     pub question: Option<Question>,
+    /// The plan waits for a person to choose a history ([`crate::Archive::Diverged`]). The operator asks which one.
+    pub awaits_history: bool,
+    /// The quorum is lost, and a person has yet to approve the recovery, whatever else it waits for.
+    pub needs_approval: bool,
+    /// Why the members do not get the spec's image or template, in any phase.
+    pub stopped_rollout: Option<StoppedRollout>,
     /// What becomes of the members that are not healthy. Empty without a quorum.
     pub prospects: Vec<Prospect>,
     /// The leaving members that their `preStop` hook must keep running for now.
@@ -40,6 +47,9 @@ impl Plan {
             step: None,
             image_to_pull: None,
             question: None,
+            awaits_history: false,
+            needs_approval: false,
+            stopped_rollout: None,
             prospects: Vec::new(),
             must_stay: BTreeSet::new(),
             requeue,
@@ -50,6 +60,23 @@ impl Plan {
     pub(crate) fn act(phase: Phase, step: Step, message: impl Into<String>) -> Self {
         Self { step: Some(step), ..Self::wait(phase, Requeue::Soon, message) }
     }
+
+    /// Waits until a person has chosen which history is recovered.
+    pub(crate) fn wait_for_history(phase: Phase, cluster: &ClusterName) -> Self {
+        let command = resolve_command(cluster);
+        let message =
+            format!("{DIVERGED}, so the recovery waits for you to choose a history: run {command}");
+        Self { awaits_history: true, ..Self::wait(phase, Requeue::Later, message) }
+    }
+}
+
+/// A rollout that does not go on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoppedRollout {
+    /// The cause and the remedy.
+    pub why: String,
+    /// It stays so until a person acts. Waiting for a node, a volume or an image does not count.
+    pub needs_user: bool,
 }
 
 /// An image for a temporary pod to pull. This is not a step: the operator keeps that pod for as long as the plan names

@@ -149,7 +149,7 @@ impl PodRefusal {
     /// A sentence that names the refused object.
     pub fn describe(&self) -> String {
         let object =
-            if self.is_claim { "the new member's PVC" } else { "a pod with this template" };
+            if self.is_claim { "the new member's PVC" } else { "a pod with these settings" };
         format!("Kubernetes refuses {object}: {}", self.message)
     }
 }

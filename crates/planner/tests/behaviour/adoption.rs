@@ -136,8 +136,8 @@ fn the_old_members_stay_until_a_person_has_looked() {
     let mut cluster = beside(3);
     cluster.desired.adopts = Some(OldMembers::Stay);
     let message = cluster.waits();
-    let way_back = "delete this Cluster while the old members still run";
-    for words in ["etcd-0", "etcd-2", "kubectl etcd resolve", way_back] {
+    for words in ["once your clients have moved", "kubectl etcd resolve", "to remove the old ones"]
+    {
         assert!(message.contains(words), "{message}");
     }
 }
@@ -153,13 +153,16 @@ fn staying(new: u32) -> Cluster {
 fn the_status_says_while_the_old_members_are_needed_for_a_quorum() {
     let needed = "the old members are needed for a quorum";
     let half = staying(3).waits();
-    for words in [needed, "3 of 6 votes", "raise spec.size above 3"] {
+    for words in [needed, "keep them running", "spec.size above 3"] {
         assert!(half.contains(words), "{half}");
     }
     let majority = staying(4).waits();
     assert!(!majority.contains(needed), "{majority}");
     let one_down = staying(4).down(FIRST + 1).waits();
-    assert!(one_down.contains(needed) && one_down.contains("3 of 7 votes"), "{one_down}");
+    assert!(
+        one_down.contains(needed) && one_down.starts_with("orders-0005: it is not responding"),
+        "{one_down}"
+    );
 }
 
 #[test]
@@ -171,8 +174,8 @@ fn the_status_asks_to_stop_the_old_members_only_if_the_new_ones_have_a_quorum() 
 
         members(&mut cluster).members.last_mut().unwrap().healthy = false;
         let message = cluster.waits();
-        assert!(message.contains("does not answer"), "{message}");
-        assert_eq!(message.contains("start it again"), !may_stop, "{message}");
+        assert_eq!(message.contains("does not answer: start it again"), !may_stop, "{message}");
+        assert_eq!(message.contains("to remove the old ones"), may_stop, "{message}");
     }
 }
 

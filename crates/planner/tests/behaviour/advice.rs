@@ -33,7 +33,7 @@ fn members_with_the_same_problem_are_named_together() {
     hung.observed.still_running = [4, 6].into();
     let message = hung.waits();
     assert!(message.contains("orders-0004 and orders-0006 (their pods are gone"), "{message}");
-    assert!(message.contains("orders-0005 (does not answer)"), "{message}");
+    assert!(message.contains("still answers) and 1 more"), "{message}");
     assert_eq!(message.matches("restart").count(), 1, "{message}");
 }
 

@@ -9,6 +9,8 @@ use planner::{
     PodRole, PodState, QuorumLossPolicy, Record, RecordedMember, Step,
 };
 
+use crate::words::{most_words, own_words};
+
 pub(crate) const REPLACE_AFTER: SignedDuration = SignedDuration::from_mins(7);
 /// The etcd cluster ID.
 pub(crate) const CLUSTER_ID: u64 = 0xc1a5;
@@ -116,6 +118,7 @@ impl Cluster {
     pub(crate) fn plan(&self) -> Plan {
         let plan = planner::plan(self);
         assert!(!plan.message.is_empty());
+        assert!(own_words(&plan.message) <= most_words(self, &plan), "too long: {}", plan.message);
         plan
     }
 

@@ -376,7 +376,13 @@ fn the_third_new_member_in_a_row_that_does_not_start_is_kept() {
         assert_eq!(second.step(), Some(given_up));
         let third = stuck.edit_healing(|it| it.failed_joins = [7, 8].into());
         third.assert_kept(Exception::NoPlace);
-        assert!(third.waits().contains("delete pod/orders-0009"), "{}", third.waits());
+        assert!(
+            third
+                .waits()
+                .contains("so it is not replaced: run `kubectl -n prod describe pod orders-0009`"),
+            "{}",
+            third.waits()
+        );
     }
 }
 

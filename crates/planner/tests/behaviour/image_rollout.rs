@@ -200,7 +200,7 @@ fn the_image_is_pulled_on_the_node_of_the_next_member_before_that_is_changed() {
     let cluster = preparing().pulls(&PullState::Fails("not found".into()));
     let waits = cluster.waits();
     assert!(waits.contains("not found; no member was changed"), "{waits}");
-    assert_eq!(planner::rollout_problem(&cluster.desired, &cluster.observed, now()), Some(waits));
+    assert_eq!(cluster.problem(), Some(waits));
     assert!(preparing().pulls(&PullState::Done).recorded_rollout().rolling);
 }
 
@@ -219,7 +219,7 @@ fn a_member_that_has_moved_to_another_node_is_changed_once_that_node_has_the_ima
     let fails = moved(Some(PullState::Fails("not found".into())));
     let expected = "the node of orders-0005: not found; it is not changed until then";
     assert!(fails.waits().contains(expected), "{}", fails.waits());
-    let problem = planner::rollout_problem(&fails.desired, &fails.observed, now());
+    let problem = fails.problem();
     assert_eq!(problem, Some(fails.waits()));
     assert_eq!(moved(Some(PullState::Done)).step(), Some(set(SECOND, NEW)));
 }
@@ -247,10 +247,10 @@ fn without_the_pod_that_pulls_the_image_the_upgrade_goes_on_after_a_minute() {
     {
         let waits = early.waits();
         assert!(waits.contains(why) && waits.contains("no member was changed"), "{waits}");
-        let problem = planner::rollout_problem(&early.desired, &early.observed, now());
+        let problem = early.problem();
         assert_eq!(problem, Some(waits));
         assert!(late.recorded_rollout().rolling);
-        assert_eq!(planner::rollout_problem(&late.desired, &late.observed, now()), None);
+        assert_eq!(late.problem(), None);
     }
 }
 

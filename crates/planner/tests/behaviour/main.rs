@@ -51,3 +51,5 @@ mod tls_modes;
 mod unmanaged;
 mod unmanaged_quorum_loss;
 mod volumes;
+#[cfg(test)]
+mod words;

@@ -327,9 +327,9 @@ fn a_compaction_is_offered_only_if_it_makes_room_and_nothing_less_does() {
     assert!(still_full().live(85).plan().question.is_some());
     let mut compacted = still_full().live(5);
     compacted.observed.space.usage.as_mut().unwrap().oldest = 5_000;
-    for (cluster, helps_to_delete) in
-        [(still_full(), false), (compacted, false), (still_full().live(86), true)]
-    {
+    assert_eq!(still_full().plan().question, None);
+    assert_eq!(still_full().waits(), "measuring whether a compaction would make room");
+    for (cluster, helps_to_delete) in [(compacted, false), (still_full().live(86), true)] {
         let message = cluster.waits();
         assert_eq!(cluster.plan().question, None, "{message}");
         assert!(message.contains("spec.etcd.quotaBackendBytes"), "{message}");

@@ -239,7 +239,7 @@ fn the_message_says_how_and_why_a_member_is_changed() {
         (adding_volumes(), replacing, "to follow spec.storage"),
         (changing_class(), replacing, "to follow spec.storage"),
         (tls_on_volumes(Plain, Both), restarting, "to serve clients with and without TLS"),
-        (tls_on_volumes(Both, Secure), replacing, "to refuse plain clients"),
+        (tls_on_volumes(Both, Secure), replacing, "so that clients must use TLS"),
         (tls_on_volumes(Secure, Both), replacing, "to serve clients with and without TLS"),
         (tls_on_volumes(Both, Plain), restarting, "to turn TLS off"),
     ] {

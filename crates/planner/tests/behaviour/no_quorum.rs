@@ -75,7 +75,7 @@ fn a_pod_that_vanished_from_an_unreachable_node_is_not_lost() {
         .no_quorum();
     let (phase, message) = phase_and_message(&vanished);
     assert_eq!(phase, Phase::NoQuorum);
-    assert!(message.contains("yet to confirm that etcd has stopped"), "{message}");
+    assert!(message.contains("but etcd may be running"), "{message}");
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn a_majority_gone_with_its_data_is_a_lost_quorum() {
 fn a_cluster_without_members_and_policy_is_unrecoverable() {
     let (phase, message) = phase_and_message(&cluster(1).without_pod(4).no_quorum());
     assert_eq!(phase, Phase::Unrecoverable, "{message}");
-    assert!(message.contains("nothing starts empty"), "{message}");
+    assert!(message.contains("no member starts"), "{message}");
 }
 
 #[test]

@@ -2,11 +2,11 @@
 
 use jiff::SignedDuration;
 use planner::{
-    BackupRef, Membership, NodeState, OrderState, Phase, PodData, PodRole, PodState, RecordChange,
-    RestoreCause, RestoreSource, RestoreStage, Step, approval, is_all_lost,
+    Archive, BackupRef, Membership, NodeState, OrderState, Phase, PodData, PodRole, PodState,
+    RecordChange, RestoreCause, RestoreSource, RestoreStage, Step, approval, is_all_lost,
 };
 
-use crate::archive::{NEW, backup, saved, saving, three_without};
+use crate::archive::{NEW, backup, restoring, saved, saving, three_without};
 use crate::builder::{Cluster, FIRST, ago, cluster, long_ago, recently, running};
 
 fn survivor(cluster: &Cluster) -> Option<u32> {
@@ -178,7 +178,9 @@ fn the_message_does_not_advise_to_delete_a_member_that_requires_authentication()
     };
     for waiting in [alone, saved] {
         let message = waiting.waits();
-        for part in ["orders-0004 cannot report it", "do not delete its pod", "member/snap/db"] {
+        for part in
+            ["requires a user", "do not delete orders-0004", "#a-surviving-member-does-not-answer"]
+        {
             assert!(message.contains(part), "{message}");
         }
         assert!(!message.contains("to declare one lost"), "{message}");
@@ -189,7 +191,9 @@ fn the_message_does_not_advise_to_delete_a_member_that_requires_authentication()
 fn the_message_says_how_to_declare_a_member_with_a_failed_pod_lost() {
     let failed = three_without(&[]).pod_state(5, PodState::Failed(long_ago()));
     let failed = failed.pod_state(6, PodState::Failed(long_ago()));
-    assert!(failed.waits().contains("will not restart: delete them"), "{}", failed.waits());
+    for part in ["will not restart", "#declare-data-lost"] {
+        assert!(failed.waits().contains(part), "{}", failed.waits());
+    }
 }
 
 #[test]
@@ -198,7 +202,7 @@ fn no_recovery_begins_while_no_survivor_reports_its_revision() {
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost));
     assert!(plan.message.contains("and orders-0005 (do not answer)"), "{}", plan.message);
     // An etcd that starts without a quorum answers no request, and this may be the last copy.
-    for part in ["copy the file member/snap/db", "directory; to declare one lost, delete its pod"] {
+    for part in ["do not delete orders-0004", "#a-surviving-member-does-not-answer"] {
         assert!(plan.message.contains(part), "{}", plan.message);
     }
 }
@@ -235,7 +239,7 @@ fn no_backup_older_than_an_unreadable_one_is_restored() {
     let unread = three_without(&[4, 5, 6]).unusable("b-3", 901, true);
     for plan in [unread.plan(), unread.archive(vec![]).unusable("b-3", 901, true).plan()] {
         assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost));
-        assert!(plan.message.contains("in place of backup b-3"), "{}", plan.message);
+        assert!(plan.message.contains("backup b-3 may be intact"), "{}", plan.message);
     }
     let older = three_without(&[4, 5, 6]).unusable("b-0", 899, true).recorded_restore();
     assert_eq!(
@@ -248,7 +252,7 @@ fn no_backup_older_than_an_unreadable_one_is_restored() {
 fn with_neither_survivors_nor_backups_nothing_starts_empty() {
     let plan = three_without(&[4, 5, 6]).archive(vec![]).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Unrecoverable));
-    assert!(plan.message.contains("nothing starts empty"), "{}", plan.message);
+    assert!(plan.message.contains("no member starts"), "{}", plan.message);
 }
 
 /// The cluster was restored from another one and lost all members before its own first backup.
@@ -451,7 +455,7 @@ fn a_survivor_whose_backup_is_gone_again_is_saved_once_more() {
 fn a_survivor_that_does_not_report_its_revision_is_not_deleted() {
     let mut unreachable = saved();
     unreachable.observed.leaderless.clear();
-    assert!(unreachable.waits().contains("newer data than backup b-3 may still exist"));
+    assert!(unreachable.waits().contains("may have newer data than backup b-3"));
 }
 
 /// There was a quorum for a moment.
@@ -577,4 +581,41 @@ fn a_joiner_that_never_ran_is_deleted_with_the_members() {
     let waiting = saved().waiting(FIRST - 1);
     assert_eq!(waiting.edit_record(|_| {}).step(), Some(Step::DeletePod { number: FIRST - 1 }));
     assert!(matches!(saved().observed.pods[&4].role, PodRole::Seed));
+}
+
+#[test]
+fn each_stage_of_a_recovery_that_needs_the_backups_waits_for_the_choice_of_a_history() {
+    let diverged = |mut cluster: Cluster| {
+        cluster.observed.archive = Archive::Diverged;
+        cluster.plan()
+    };
+    let refused = restoring().restored(NEW, "b-2", PodState::RestoreRefused("damaged".into()));
+    for cluster in [three_without(&[4, 5, 6]), saving(), saved(), refused] {
+        assert!(!cluster.clone().sidecar_is_unreachable().plan().awaits_history);
+        let plan = diverged(cluster);
+        assert!(plan.awaits_history && plan.step.is_none(), "{}", plan.message);
+        assert_eq!(
+            plan.message,
+            "etcd's data went back without a restore, so the recovery waits for you to choose a history: run \
+             `kubectl etcd resolve orders -n prod`"
+        );
+    }
+    for needs_no_choice in [cluster(3), three_without(&[4]), restoring()] {
+        assert!(!diverged(needs_no_choice).awaits_history);
+    }
+}
+
+#[test]
+fn a_plan_says_that_an_approval_is_missing_while_it_waits_for_something_else() {
+    let lost = three_without(&[4, 5, 6]).sidecar_is_unreachable();
+    assert!(!lost.plan().needs_approval);
+    assert!(lost.clone().manual().plan().needs_approval);
+    assert!(!lost.manual().approved("orders-0004,orders-0005,orders-0006").plan().needs_approval);
+    assert!(!cluster(3).manual().plan().needs_approval);
+}
+
+#[test]
+fn a_message_counts_the_members_that_it_does_not_name() {
+    let lost = (4..9).fold(cluster(7).no_quorum(), Cluster::without_pod).no_policy().waits();
+    assert!(lost.contains("the data of orders-0004, orders-0005 and 3 more is gone"), "{lost}");
 }

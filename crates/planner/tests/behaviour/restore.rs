@@ -51,7 +51,7 @@ fn a_new_cluster_waits_until_it_is_known_what_to_restore() {
     assert!(plan.message.contains("the sidecar of shop starts"));
     let plan = unserved().from(RestoreSource::Missing("shop has no backup".into())).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Failed));
-    assert!(plan.message.contains("nothing starts empty"), "{}", plan.message);
+    assert!(plan.message.contains("no member starts"), "{}", plan.message);
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn an_unavailable_backup_in_the_spec_ends_the_restore_under_way() {
             Phase::Creating,
             "its reader starts",
         ),
-        (RestoreSource::Missing("no cluster shop".into()), Phase::Failed, "nothing starts empty"),
+        (RestoreSource::Missing("no cluster shop".into()), Phase::Failed, "no member starts"),
     ] {
         let begun = manual().restored(0, "b-2", PodState::Gated).from(source);
         assert_eq!(begun.step(), Some(Step::DeletePod { number: 0 }));
@@ -165,7 +165,7 @@ fn a_refused_backup_from_the_spec_is_not_replaced_by_another() {
     let plan =
         manual().restored(0, "b-2", refused()).from(RestoreSource::Before("b-1".into())).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Failed));
-    for part in ["page 7 is damaged", "the one before it is b-1", "nothing starts empty"] {
+    for part in ["page 7 is damaged", "the one before it is b-1", "no member starts"] {
         assert!(plan.message.contains(part), "{}", plan.message);
     }
 }
@@ -284,7 +284,7 @@ fn after_all_backups_were_refused_the_newest_is_tried_again() {
     let newest = newest.restored(9, "b-2", refused());
     let plan = newest.plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Unrecoverable));
-    assert!(plan.message.contains("remove the newer ones"), "{}", plan.message);
+    assert!(plan.message.contains("#no-usable-backup"), "{}", plan.message);
     // The person could replace only the older backup, and deleted the newest.
     let record = newest.archive(vec![backup("b-1", 700, 90)]).recorded_restore();
     assert_eq!(
@@ -328,7 +328,7 @@ fn the_message_names_skipped_backups_that_are_damaged() {
     let refused = restoring().unusable("b-3", 800, false).restored(NEW, "b-2", refused());
     assert!(refused.plan().message.contains("not usable: b-3"), "{}", refused.plan().message);
     let unread = refused.unusable("b-4", 801, true);
-    assert!(unread.waits().contains("in place of backup b-4"), "{}", unread.waits());
+    assert!(unread.waits().contains("backup b-4 may be intact"), "{}", unread.waits());
 }
 
 #[test]

@@ -6,7 +6,7 @@ use planner::{
     Step, Unschedulable,
 };
 
-use crate::builder::{CLUSTER_ID, Cluster, FIRST, ago, cluster, id, now};
+use crate::builder::{CLUSTER_ID, Cluster, FIRST, ago, cluster, id};
 use crate::image_rollout::{NEW, OLD, change, image, new_rollout, revision};
 
 pub(crate) const SECOND: u32 = FIRST + 1;
@@ -81,11 +81,11 @@ impl Cluster {
     }
 
     fn needs_user(&self) -> bool {
-        planner::rollout_needs_user(&self.desired, &self.observed, now())
+        self.plan().stopped_rollout.is_some_and(|it| it.needs_user)
     }
 
     pub(crate) fn problem(&self) -> Option<String> {
-        planner::rollout_problem(&self.desired, &self.observed, now())
+        self.plan().stopped_rollout.map(|it| it.why)
     }
 }
 

@@ -21,8 +21,8 @@ fn is_restoring(stage: &RestoreStage) -> bool {
 fn an_unmanaged_voter_is_not_lost_with_the_managed_ones() {
     let plan = with_unmanaged(1, &[0xf0]).without_pod(4).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost), "{}", plan.message);
-    assert!(plan.message.starts_with("quorum is lost: 1 of 2 members is"), "{}", plan.message);
-    assert!(plan.message.contains("did not add foreign-f0"), "{}", plan.message);
+    assert!(plan.message.starts_with("quorum is lost"), "{}", plan.message);
+    assert!(plan.message.contains("foreign-f0 (not managed by the operator)"), "{}", plan.message);
     let asked = with_unmanaged(1, &[0xf0]).without_pod(4).question();
     assert_eq!(asked.approval, "orders-0004,foreign-f0");
     assert!(
@@ -36,10 +36,9 @@ fn an_unmanaged_voter_is_not_lost_with_the_managed_ones() {
 fn unmanaged_voters_may_have_the_quorum() {
     let plan = with_unmanaged(1, &[0xf0, 0xf1]).without_pod(4).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::NoQuorum), "{}", plan.message);
-    for part in [
-        "2 of 3 members are needed",
-        "foreign-f0 (not managed by the operator), foreign-f1 (not managed by the operator)",
-    ] {
+    for part in
+        ["2 of 3 members are needed", "foreign-f0 and foreign-f1 (not managed by the operator)"]
+    {
         assert!(plan.message.contains(part), "{}", plan.message);
     }
     let asked = with_unmanaged(1, &[0xf0, 0xf1]).without_pod(4).question();
@@ -53,7 +52,7 @@ fn each_unmanaged_voter_is_declared_lost_by_name() {
     assert_eq!(two().approved("orders-0004,foreign-f2,f0,f1").step(), None);
     let declared = two().approved("orders-0004, foreign-f0,foreign-f1");
     assert!(is_restoring(&declared.recorded_restore().stage));
-    let expected = "3 of 3 members are gone with their data (orders-0004, foreign-f0, foreign-f1)";
+    let expected = "the data of orders-0004, foreign-f0 and foreign-f1 is gone";
     assert!(declared.plan().message.contains(expected), "{}", declared.plan().message);
 }
 
@@ -79,10 +78,7 @@ fn a_survivor_is_saved_at_once_and_deleted_only_when_unmanaged_members_are_decla
     assert_eq!(lost.recorded_restore().stage, RestoreStage::Saving { survivor: 4, order: 0 });
     let stored = add_unmanaged(saved());
     let message = stored.waits();
-    assert!(
-        message.contains("than backup b-3 may still exist, so nothing is deleted"),
-        "{message}"
-    );
+    assert!(message.contains("which may have newer data than backup b-3"), "{message}");
     assert_eq!(stored.question().approval, "orders-0005,orders-0006,foreign-f0");
     let declared = stored.approved("orders-0005,orders-0006,foreign-f0");
     assert_eq!(declared.step(), Some(Step::DeletePod { number: 4 }));
@@ -110,9 +106,7 @@ fn an_unmanaged_learner_has_no_vote_and_may_hold_data() {
         with_unmanaged(1, &[]).edit_record(|record| record.unmanaged = [(0xf0, false)].into());
     let plan = learner.without_pod(4).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost), "{}", plan.message);
-    assert!(
-        plan.message.contains("the only member is gone") && plan.message.contains("foreign-f0")
-    );
+    assert!(plan.message.contains("quorum is lost") && plan.message.contains("foreign-f0"));
 }
 
 #[test]

@@ -156,7 +156,7 @@ fn a_member_far_from_its_volume_has_the_usual_deadline() {
 #[test]
 fn without_a_quorum_the_message_says_what_to_do_about_a_volume_on_a_missing_node() {
     let message = far_from_its_volume(long_ago()).no_quorum().waits();
-    for expected in ["is unavailable", "delete the PersistentVolumeClaim data-orders-0005"] {
+    for expected in ["is unavailable", "orders-0005 (its volume", "#most-nodes-are-dead"] {
         assert!(message.contains(expected), "{expected}: {message}");
     }
 }
@@ -178,12 +178,17 @@ fn a_quorum_is_not_lost_while_the_volumes_exist() {
         .fold(unreachable, |cluster, number| cluster.pod_state(number, PodState::DataLost));
     let waits = unreachable.waits();
     assert!(
-        waits.contains("their volumes are empty: put their data back, or delete their pods and"),
+        waits.contains("their volumes are empty")
+            && waits.ends_with("put the data back, or follow docs/runbook.md#declare-data-lost"),
         "{waits}"
     );
     assert_eq!(unreachable.phase(), Phase::NoQuorum);
     let declared = unreachable.without_volume(FIRST).without_volume(SECOND);
-    assert!(declared.plan().message.contains("quorum is lost: 2 of 3 members are gone"));
+    let message = declared.plan().message;
+    assert!(
+        message.starts_with("quorum is lost, and the recovery waits for orders-0006"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -265,7 +270,11 @@ fn a_survivor_returns_on_its_volume_before_a_backup_is_restored() {
     assert_eq!(lost.observed.membership, Membership::Unknown);
     assert_eq!(lost.step(), Some(returns(THIRD)));
     let unreachable = lost.pod_of_returned(THIRD);
-    assert!(unreachable.waits().contains("report their revision"), "{}", unreachable.waits());
+    assert!(
+        unreachable.waits().contains("the recovery waits for orders-0006"),
+        "{}",
+        unreachable.waits()
+    );
 }
 
 #[test]

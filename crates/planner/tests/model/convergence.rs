@@ -14,7 +14,7 @@ use crate::action::Action;
 use crate::archive::Work;
 use crate::history::History;
 use crate::operator::Operator;
-use crate::view::{View, now};
+use crate::view::View;
 use crate::waiting;
 use crate::world::{Budget, Node, Trouble, World, is_unmanaged};
 

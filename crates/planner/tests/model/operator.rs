@@ -10,7 +10,7 @@ use crate::action::{Action, Unanswered};
 use crate::etcd::{Etcd, is_alive};
 use crate::mode_record::ModeUpdate;
 use crate::modes::Mode;
-use crate::view::{View, now};
+use crate::view::View;
 use crate::volumes::Volume;
 use crate::world::{Pod, Spec, Status, UNMANAGED, World, is_unmanaged};
 

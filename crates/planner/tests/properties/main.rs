@@ -38,6 +38,9 @@ mod saving;
 mod total;
 #[cfg(test)]
 mod volumes;
+#[cfg(test)]
+#[path = "../behaviour/words.rs"]
+mod words;
 
 use proptest::prelude::ProptestConfig;
 

@@ -1,25 +1,47 @@
 //! Every message can be read at once, and its commands work as pasted.
 
+use planner::Archive;
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseResult;
 
 use crate::rules::{Planned, Rule, rules};
-
-/// Without its commands. A message about several members may need this much for each.
-const MOST_CHARACTERS: usize = 500;
+use crate::words::{most_words, own_words};
 
 pub(crate) const RULES: &[Rule] = rules![
     a_message_is_short,
+    a_diverged_archive_is_planned_like_an_unknown_one,
     a_single_member_has_no_plural,
     a_command_has_its_namespace_and_works_on_openshift,
 ];
 
 fn a_message_is_short(input: &Planned) -> TestCaseResult {
     let message = &input.plan().message;
-    let prose: String = message.split('`').step_by(2).collect();
-    let names = ["orders-", "foreign", "old member"].map(|name| prose.matches(name).count());
-    let members = names.iter().sum::<usize>().max(1);
-    prop_assert!(prose.len() <= MOST_CHARACTERS * members, "{}", message);
+    prop_assert!(own_words(message) <= most_words(input, input.plan()), "too long: {}", message);
+    prop_assert!(!message.contains("kubectl etcd status"), "{}", message);
+    Ok(())
+}
+
+fn a_diverged_archive_is_planned_like_an_unknown_one(input: &Planned) -> TestCaseResult {
+    let unknown = input.plan();
+    prop_assert!(!unknown.awaits_history);
+    if !matches!(input.observed.archive, Archive::Unknown(_)) {
+        return Ok(());
+    }
+    let mut diverged = planner::Input::clone(input);
+    diverged.observed.archive = Archive::Diverged;
+    let plan = planner::plan(&diverged);
+    let message = &plan.message;
+    prop_assert_eq!((plan.phase, plan.requeue), (unknown.phase, unknown.requeue));
+    // A restore in place records why it is given up.
+    if !message.starts_with("giving up") {
+        prop_assert_eq!(&plan.step, &unknown.step);
+    }
+    prop_assert!(!message.contains("backup sidecar"), "{}", message);
+    prop_assert_eq!(
+        plan.awaits_history,
+        message.contains("choose a history: run `kubectl etcd resolve")
+    );
+    prop_assert!(!plan.awaits_history || plan.step.is_none() && plan.question.is_none());
     Ok(())
 }
 

@@ -353,6 +353,39 @@ kind: Role
 metadata:
   labels:
     app.kubernetes.io/part-of: etcd-operator
+  name: etcd-operator-lease-reader
+  namespace: {{ toJson .Release.Namespace }}
+rules:
+- apiGroups:
+  - coordination.k8s.io
+  resourceNames:
+  - etcd-operator
+  resources:
+  - leases
+  verbs:
+  - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/part-of: etcd-operator
+  name: etcd-operator-lease-reader
+  namespace: {{ toJson .Release.Namespace }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: etcd-operator-lease-reader
+subjects:
+- apiGroup: rbac.authorization.k8s.io
+  kind: Group
+  name: system:authenticated
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/part-of: etcd-operator
   name: etcd-operator-authority
   namespace: {{ toJson .Release.Namespace }}
 rules:

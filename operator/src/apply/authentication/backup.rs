@@ -49,16 +49,15 @@ async fn order(
     };
     let id = format!("client-user-{etcd}-{generation}");
     let ordered = sidecar.order(&id, &order, Duration::ZERO).await;
-    let what = "ordering the backup";
-    ordered.map(|request| Some(request.state)).map_err(|source| Error::Sidecar { what, source })
+    ordered.map(|request| Some(request.state)).map_err(Error::sidecar("ordering the backup"))
 }
 
 /// Failing backups must not keep a cluster from being `Ready`. `BackupHealthy` reports them, and the first one that
 /// succeeds has the user.
 fn is_awaited(current: &ClusterState, order: Option<RequestState>) -> bool {
-    let mut conditions = current.cluster.status.iter().flat_map(|status| &status.conditions);
-    let backups_fail =
-        conditions.any(|it| it.type_ == condition::BACKUP_HEALTHY && it.status == status::FALSE);
+    let backups =
+        current.cluster.status.as_ref().and_then(|it| it.problem_of(condition::BACKUP_HEALTHY));
+    let backups_fail = backups.is_some_and(|it| it.status() == status::FALSE);
     !backups_fail && !matches!(order, Some(RequestState::Stored | RequestState::Failed))
 }
 

@@ -20,17 +20,14 @@ use crate::status::ready;
 pub struct ObjectDiff<'a> {
     /// Stored backups without a `Backup` object.
     pub create: Vec<&'a StoredBackup>,
-    /// Objects whose status has changed, with the new status.
     pub refresh: Vec<(&'a Arc<Backup>, BackupStatus)>,
     /// Objects whose backups are not stored any more.
     pub remove: Vec<&'a Arc<Backup>>,
 }
 
-/// The store whose backups are compared.
 pub struct StoreLocation<'a> {
     /// The store's name and endpoint.
     pub store: &'a str,
-    /// When the backup volume's `PersistentVolumeClaim` was created, if the backups are on one.
     pub volume_created: Option<Timestamp>,
     /// The IDs of the backups that have just passed a drill.
     pub proven: &'a [String],
@@ -136,7 +133,6 @@ fn left_status(record: &Backup) -> Option<BackupStatus> {
     (status.message != message).then(|| BackupStatus { message, stores: Vec::new(), ..status })
 }
 
-/// The status of a backup that was lost with its volume.
 fn lost_status(record: &Backup) -> BackupStatus {
     // `ready::of_backup` fills in the other fields.
     let lost = Condition {
@@ -201,7 +197,6 @@ pub fn lies_in(record: &Backup, store: &str) -> bool {
     location.is_none_or(|location| location.strip_prefix(root).is_some_and(is_below))
 }
 
-/// The status of a backup in this store.
 pub fn status_in(store: &str, stored: &StoredBackup) -> BackupStatus {
     BackupStatus { store: Some(store.to_owned()), ..status_of(stored) }
 }
@@ -218,7 +213,6 @@ fn with_proven_phase(record: &Backup, proven: &[String], mut status: BackupStatu
     status
 }
 
-/// The status of a stored backup, without its store.
 pub fn status_of(stored: &StoredBackup) -> BackupStatus {
     let count = |number: u64| Some(i64::try_from(number).unwrap_or(i64::MAX));
     let (phase, message) = match (&stored.damaged, stored.verified) {

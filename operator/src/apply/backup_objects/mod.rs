@@ -31,11 +31,8 @@ const AT_A_TIME: usize = 20;
 
 /// Keeps the `Backup` objects of one cluster in line with its store.
 pub struct BackupObjects<'a> {
-    /// The client for the Kubernetes API.
     pub client: &'a Client,
-    /// The caches of the watches.
     pub caches: &'a Caches,
-    /// The cluster.
     pub cluster: &'a Effective,
     /// The store that the policy names. Objects of backups in another store stay, and say so.
     pub store: String,
@@ -56,10 +53,7 @@ impl BackupObjects<'_> {
         if !todo.remove.is_empty() {
             // The list may be older than the objects, so it is read again before an object is
             // deleted.
-            fresh = sidecar
-                .list()
-                .await
-                .map_err(|source| Error::Sidecar { what: "listing the backups", source })?;
+            fresh = sidecar.list().await.map_err(Error::sidecar("listing the backups"))?;
             if fresh.store != self.store {
                 return Ok(false);
             }
@@ -71,7 +65,7 @@ impl BackupObjects<'_> {
     /// Creates the missing objects for the backups of an earlier cluster of this name. Returns whether some are left.
     pub async fn record_all_of(&self, uid: &str, sidecar: &SidecarClient) -> Result<bool, Error> {
         let all = sidecar.all_backups().await;
-        let all = all.map_err(|source| Error::Sidecar { what: "listing the backups", source })?;
+        let all = all.map_err(Error::sidecar("listing the backups"))?;
         if all.store != self.store {
             return Ok(true);
         }
@@ -86,7 +80,6 @@ impl BackupObjects<'_> {
         }
     }
 
-    /// A message about the backups that were lost with an earlier volume.
     pub fn lost(&self) -> Option<String> {
         lost_backups(&self.cluster.uid, &self.existing())
     }
@@ -112,7 +105,6 @@ impl BackupObjects<'_> {
         rows.filter_map(|row| row.backup.clone()).collect()
     }
 
-    /// When the backup volume's `PersistentVolumeClaim` was created, if the backups are on one.
     fn volume_created(&self) -> Option<Timestamp> {
         let name = objects::backup_claim(&self.cluster.name.name);
         let key = ObjectRef::new(&name).within(&self.cluster.name.namespace);

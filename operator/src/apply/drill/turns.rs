@@ -16,7 +16,6 @@ const TIME_TO_START: SignedDuration = SignedDuration::from_secs(30);
 /// By then the cache has the pod of a drill that got its turn.
 const CACHE_LAG: SignedDuration = SignedDuration::from_secs(10);
 
-/// The queue of all clusters.
 #[derive(Debug)]
 pub struct Turns {
     limit: usize,
@@ -32,7 +31,6 @@ struct Queue {
 }
 
 impl Turns {
-    /// A queue for this many drills at once.
     pub fn new(limit: usize) -> Self {
         Self { limit, queue: Mutex::default() }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::names::annotations::{ALLOW_PLAIN_CLIENTS, HOLDS, REQUESTED_VOLUME, TLS_MODE};
-use api::names::condition::reason;
+use api::names::reason::Reason;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::TlsMode::{self, Both, Plain, Secure};
@@ -22,7 +22,7 @@ use crate::resources::member_start::MemberStart;
 use crate::resources::pod::member_pod;
 use crate::spec::modes::{self, tls_annotation};
 use crate::spec::{Effective, size, validate};
-use crate::status::plain_clients::with_plain_clients;
+use crate::status::tests::reconciled::Reconciled;
 
 const CLUSTER: &str = "/apis/etcd.coreos.com/v1beta1/namespaces/shop/clusters/kv";
 const CLAIM: &str = "/api/v1/namespaces/shop/persistentvolumeclaims/data-0";
@@ -160,7 +160,7 @@ fn only_the_own_uid_opens_a_secure_cluster() {
     let mut current = serving(&tls_spec(Both), Some([Secure; 3]), &[Secure]);
     approve(&mut current, "u-0");
     let problem = obstacles::of_tls(&validated(&current), &current, None).unwrap();
-    assert_eq!((problem.reason, problem.blocks), (reason::APPROVAL_REQUIRED, false));
+    assert_eq!((problem.reason, problem.blocks), (Reason::ApprovalRequired, false));
     assert!(problem.message.contains("kubectl etcd resolve kv -n shop"), "{}", problem.message);
     assert_eq!(due(&current), None);
 
@@ -269,11 +269,11 @@ fn no_member_gets_a_volume_that_is_too_small() {
             Database { size: 95 * MIB, in_use: MIB, quota: 2048 * MIB, defragmented: None };
         current.observed.space.databases.insert(0, database);
         let cluster = validated(&current);
-        let problem = cluster.problems.iter().find(|it| it.reason == reason::VOLUME_TOO_SMALL);
+        let problem = cluster.problems.iter().find(|it| it.reason == Reason::VolumeTooSmall);
         assert_eq!(problem.is_none(), fits, "{volume}");
         assert_eq!(cluster.modes.has_other_storage(0), fits, "{volume}");
         assert_eq!(is_on_a_claim(&joiner(&cluster, 1)), fits, "{volume}");
-        assert!(cluster.blocked().is_none());
+        assert!(cluster.problems.iter().all(|it| !it.blocks));
     }
 }
 
@@ -319,7 +319,7 @@ fn a_change_of_class_waits_if_the_database_does_not_fit_the_size_of_the_spec() {
     for spec in [storage_spec("fast", "64Mi"), with_quota] {
         let current = on_a_large_disk(&spec);
         let cluster = validated(&current);
-        let problem = cluster.problems.iter().find(|it| it.reason == reason::VOLUME_TOO_SMALL);
+        let problem = cluster.problems.iter().find(|it| it.reason == Reason::VolumeTooSmall);
         assert!(problem.unwrap().message.contains("would be 32 MiB"), "{problem:?}");
         assert!(!cluster.modes.has_other_storage(0));
         assert_eq!(new_size(&current), "1700Gi", "a lost member must still be replaced");
@@ -395,19 +395,10 @@ fn the_status_names_the_next_step_and_says_running_only_after_a_pass() {
         (Plain, [Both; 3], Phase::Upgrading, "healthy"),
     ] {
         let cluster = validated(&serving(&tls_spec(wanted), Some(recorded), &[]));
-        let (message, requeue) = ("healthy".to_owned(), Requeue::AtRest);
-        let idle = Plan {
-            phase: Phase::Running,
-            message,
-            step: None,
-            image_to_pull: None,
-            prospects: Vec::new(),
-            must_stay: [].into(),
-            question: None,
-            requeue,
-        };
-        let plan = with_plain_clients(idle, &cluster);
-        assert_eq!(plan.phase, phase, "{wanted:?} with {recorded:?}");
-        assert!(plan.message.ends_with(ending), "{}", plan.message);
+        let plan = Plan::wait(Phase::Running, Requeue::AtRest, "healthy");
+        let (found, message) =
+            Reconciled { cluster, plan, ..Reconciled::new(&[]) }.situation().activity();
+        assert_eq!(found, phase, "{wanted:?} with {recorded:?}");
+        assert!(message.ends_with(ending), "{message}");
     }
 }

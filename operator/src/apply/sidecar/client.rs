@@ -144,22 +144,11 @@ impl BackupContext<'_> {
         }
         let ClientCertificate { trusted, own } = &known.identity;
         let client = client::connect(address, &host, trusted, own)
-            .map_err(|source| Error::Sidecar { what: "preparing to call it", source })?;
+            .map_err(Error::sidecar("preparing to call it"))?;
         let client = Arc::new(client);
         known.clients.insert(host, (address, Arc::clone(&client)));
         self.memory.set_secrets(&self.cluster.uid, known);
         Ok(Some(client))
-    }
-
-    /// Creates or renews the certificate of the restore server.
-    pub async fn apply_restore_certificate(&self) -> Result<(), Error> {
-        let secrets = SidecarSecrets::new(self.client, self.cluster);
-        secrets.ensure_reader(&self.memory.defaults.namespace, clock::now()).await
-    }
-
-    /// Deletes the certificate of the restore server.
-    pub async fn remove_restore_certificate(&self) -> Result<(), Error> {
-        SidecarSecrets::new(self.client, self.cluster).remove_reader().await
     }
 
     /// The Secrets from the cache. Without them, the client certificate is read.
@@ -178,10 +167,7 @@ impl BackupContext<'_> {
     }
 
     /// The object of this name, if the cluster owns it.
-    pub fn cached<K>(&self, cache: &Cache<K>, name: &str) -> Option<Arc<K>>
-    where
-        K: Cached,
-    {
+    pub fn cached<K: Cached>(&self, cache: &Cache<K>, name: &str) -> Option<Arc<K>> {
         let there = cache.get(&ObjectRef::new(name).within(&self.cluster.name.namespace))?;
         is_owned(there.meta(), &self.cluster.uid).then_some(there)
     }

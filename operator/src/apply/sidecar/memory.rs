@@ -14,11 +14,9 @@ use crate::spec::backup::ValidatedBackup;
 use crate::spec::backup_defaults::BackupDefaults;
 use crate::spec::store_access::StoreAccess;
 
-/// What is remembered of the backups of all clusters.
 pub struct BackupMemory {
     /// The operator's flags about backups.
     pub defaults: BackupDefaults,
-    /// What the sidecars report.
     pub watches: SidecarWatches,
     secrets: Mutex<HashMap<String, CachedSecrets>>,
 }
@@ -52,7 +50,6 @@ impl CachedSecrets {
 }
 
 impl BackupMemory {
-    /// An empty memory.
     pub fn new(defaults: BackupDefaults, watches: SidecarWatches) -> Self {
         Self { defaults, watches, secrets: Mutex::default() }
     }

@@ -44,15 +44,10 @@ use crate::sidecar::watch::{ClusterKey, SidecarReport};
 use crate::spec::backup::{BackupVolume, ValidatedBackup};
 use crate::spec::{Effective, backup};
 
-/// What the functions about the backups of one cluster need.
 pub struct BackupContext<'a> {
-    /// The Kubernetes API.
     pub client: &'a Client,
-    /// What the watches have seen.
     pub caches: &'a Caches,
-    /// What is remembered of the backups of all clusters.
     pub memory: &'a BackupMemory,
-    /// The cluster.
     pub cluster: &'a Effective,
 }
 

@@ -117,7 +117,6 @@ impl BackupContext<'_> {
         self.refusal_of(&objects::backup_sidecar(&self.cluster.name.name))
     }
 
-    /// The same for the Deployment of this name.
     pub fn refusal_of(&self, deployment: &str) -> Option<String> {
         let there = self.cached(&self.caches.deployments, deployment)?;
         refusal(&there).map(str::to_owned)

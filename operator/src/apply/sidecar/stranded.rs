@@ -10,7 +10,7 @@ use planner::{NodeState, UNUSUAL_WAIT};
 use crate::apply::sidecar::BackupContext;
 use crate::clock;
 use crate::observe::members::revisions::unschedulable;
-use crate::observe::nodes::{Nodes, by_pod};
+use crate::observe::nodes::Nodes;
 use crate::sidecar::watch::SidecarReport;
 use crate::spec::backup::ValidatedBackup;
 
@@ -86,11 +86,7 @@ struct DeadNode<'a> {
 impl<'a> DeadNode<'a> {
     fn of(pod: &'a Pod, nodes: &Nodes, now: Timestamp) -> Option<Self> {
         let name = pod.spec.as_ref()?.node_name.as_deref()?;
-        let state = match nodes.state(name) {
-            NodeState::Unknown => by_pod(pod, now),
-            known => known,
-        };
-        let away_since = match state {
+        let away_since = match nodes.state_of_pod(name, pod, now) {
             NodeState::Away(since) => Some(since),
             NodeState::Gone => None,
             NodeState::Ready | NodeState::Unknown => return None,

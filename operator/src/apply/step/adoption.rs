@@ -69,7 +69,7 @@ impl StepRunner<'_> {
                 return Ok(StepOutcome::NotYet("the running etcd has not been contacted".into()));
             }
         };
-        let call = |source| Error::Etcd { what, source };
+        let call = Error::etcd(what);
         if !is_frozen {
             source.unfreeze().await.map_err(call)?;
             return self.finish_adoption().await;
@@ -105,7 +105,6 @@ impl StepRunner<'_> {
         Ok(())
     }
 
-    /// The members that an adopted etcd cluster had before and still has.
     pub(crate) fn old_members(&self) -> Vec<etcd::Member> {
         let recorded = &self.current.observed.record.old_members;
         let listed = self.current.etcd.list.iter().flat_map(|(list, _)| &list.members);

@@ -34,7 +34,6 @@ impl StepRunner<'_> {
             etcd_cluster_id: status.and_then(|status| status.cluster_id.clone()),
         };
         let ordered = sidecar.order(id, &order, Duration::ZERO).await;
-        let what = "requesting a backup";
-        ordered.map(|_| StepOutcome::Done).map_err(|source| Error::Sidecar { what, source })
+        ordered.map(|_| StepOutcome::Done).map_err(Error::sidecar("requesting a backup"))
     }
 }

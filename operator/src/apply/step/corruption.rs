@@ -49,7 +49,7 @@ impl StepRunner<'_> {
         warnings: &mut Vec<String>,
     ) -> Result<(), Error> {
         let what = "handling alarms that came back with the data";
-        let failed = |source| Error::Etcd { what, source };
+        let failed = Error::etcd(what);
         // The planner finishes a restore only with a member list.
         let Some((_, etcd)) = &self.current.etcd.list else { return Ok(()) };
         let answer = self.current.etcd.answers.get(&number);

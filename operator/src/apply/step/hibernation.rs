@@ -25,7 +25,7 @@ impl StepRunner<'_> {
             };
             let what = "protecting the backup from retention";
             let kept = sidecar.set_kept(&undo.id, None, true).await;
-            kept.map_err(|source| Error::Sidecar { what, source })?;
+            kept.map_err(Error::sidecar(what))?;
         }
         self.update_status(|status| {
             status.hibernation = written;
@@ -36,7 +36,6 @@ impl StepRunner<'_> {
         .await
     }
 
-    /// Makes etcd refuse writes, or accept them again.
     pub(crate) async fn set_frozen(&self, is_frozen: bool) -> Result<StepOutcome, Error> {
         let what = if is_frozen { "freezing etcd" } else { "ending the freeze of etcd" };
         let etcd = self.reader(what)?;
@@ -44,7 +43,7 @@ impl StepRunner<'_> {
             self.confirm_unchanged(what).await?;
         }
         let changed = if is_frozen { etcd.freeze().await } else { etcd.unfreeze().await };
-        changed.map(|()| StepOutcome::Done).map_err(|source| Error::Etcd { what, source })
+        changed.map(|()| StepOutcome::Done).map_err(Error::etcd(what))
     }
 
     /// Fails if the Cluster has changed since it was read. The status is read before etcd, so an operator that was

@@ -50,7 +50,6 @@ pub(super) fn running(status: &mut ClusterStatus) -> Option<&mut InPlaceRestoreS
     status.in_place_restores.last_mut().filter(|row| row.finished.is_none())
 }
 
-/// Ends the restore that is under way, and returns it.
 pub(super) fn finish(status: &mut ClusterStatus) -> Option<InPlaceRestoreStatus> {
     let row = running(status)?;
     row.finished = Some(Time(whole_seconds(clock::now())));

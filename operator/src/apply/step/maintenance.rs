@@ -45,6 +45,6 @@ impl StepRunner<'_> {
             self.note_corrupt(NamedMember::new(id.0, &id.to_string())).await?;
         }
         let disarmed = self.reader(what)?.disarm(alarm).await;
-        disarmed.map(|()| StepOutcome::Done).map_err(|source| Error::Etcd { what, source })
+        disarmed.map(|()| StepOutcome::Done).map_err(Error::etcd(what))
     }
 }

@@ -37,23 +37,15 @@ use crate::sidecar::client::SidecarClient;
 use crate::spec::Effective;
 use crate::status::outcome::StepOutcome;
 
-/// What a step needs.
 pub struct StepRunner<'a> {
-    /// The Kubernetes API.
     pub client: &'a Client,
-    /// Image of the guard.
     pub init_image: &'a str,
-    /// The validated spec.
     pub cluster: &'a Effective,
-    /// The running compaction or defragmentation.
     pub maintenance: &'a mut MaintenanceTasks,
     /// The Raft index after which members need a snapshot for an upgrade.
     pub raft_snapshots: &'a mut RaftSnapshots,
-    /// Calls the cluster's backup sidecar.
     pub sidecar: Option<Arc<SidecarClient>>,
-    /// What was read.
     pub current: &'a ClusterState,
-    /// What was found out besides.
     pub answers: &'a Answers,
     /// The Cluster object: at first as it was read, then as the last write of this step returned it.
     pub object: Arc<Cluster>,
@@ -173,7 +165,7 @@ impl StepRunner<'_> {
     ) -> Result<StepOutcome, Error> {
         let mut changed = self.object.status.clone().unwrap_or_default();
         change(&mut changed);
-        self.object = cluster_status::write(self.client, &self.object, changed).await?;
+        self.object = Box::pin(cluster_status::write(self.client, &self.object, changed)).await?;
         Ok(StepOutcome::Done)
     }
 }

@@ -19,7 +19,7 @@ use crate::clock;
 use crate::error::Error;
 use crate::k8s::objects::{DeleteOptions, Objects};
 use crate::k8s::owner::is_owned;
-use crate::k8s::{is_another, is_namespace_ending, is_not_found, is_unacceptable, message};
+use crate::k8s::{is_another, is_namespace_ending, is_unacceptable, message};
 use crate::observe::answers::Repairs;
 use crate::observe::etcd::host_port;
 use crate::observe::placement::crowds::node_name;
@@ -198,7 +198,6 @@ impl StepRunner<'_> {
             .collect()
     }
 
-    /// Creates the PVC of a new member, and then its pod.
     pub async fn create(&self, number: u32, start: &MemberStart) -> Result<StepOutcome, Error> {
         self.create_volume(number).await?;
         self.create_pod(&member_pod(self.cluster, number, start, self.init_image)).await
@@ -243,7 +242,6 @@ impl StepRunner<'_> {
         self.mark_volume(number).await.map(|()| StepOutcome::Done)
     }
 
-    /// Deletes a pod, and then its PVC if it has one.
     pub async fn delete_pod(&mut self, number: u32) -> Result<StepOutcome, Error> {
         if self.has_not_started_in_time(number) {
             self.record_failed_join(number).await?;
@@ -275,10 +273,7 @@ impl StepRunner<'_> {
         let node = node_name(pod);
         let failed = json!({annotations::MOVED_FROM: node, annotations::MOVE_FAILED: clock::now()});
         let change = json!({"metadata": {"annotations": failed}});
-        match self.pods().patch(pod, change, "marking a pod").await {
-            Err(error) if !is_not_found(&error) => Err(error),
-            _ => Ok(()),
-        }
+        self.pods().patch_if_there(pod, change, "marking a pod").await
     }
 
     /// Deletes the pod of a member that returns on its volume, unless the dry run of the next pod fails. The PVC gets

@@ -32,7 +32,7 @@ impl StepRunner<'_> {
             return Ok(None);
         };
         let Some((etcd, missing)) = self.entries_missing(*number, image) else { return Ok(None) };
-        let failed = |source| Error::Etcd { what: "triggering a Raft snapshot", source };
+        let failed = Error::etcd("triggering a Raft snapshot");
         add_entries(&etcd, missing).await.map_err(failed)?;
         Ok(Some(StepOutcome::NotYet("waiting for the Raft snapshot that 3.7 needs".into())))
     }

@@ -67,7 +67,6 @@ impl StepRunner<'_> {
         Some(highest.saturating_sub(backup.revision).saturating_add_unsigned(REVISION_JUMP))
     }
 
-    /// Creates the pod of a first member from this backup.
     pub async fn create_restored(
         &mut self,
         number: u32,
@@ -178,6 +177,7 @@ fn alone(name: String, node: Option<String>) -> MemberStatus {
         db_size_bytes: None,
         db_size_in_use_bytes: None,
         raft_lag: None,
+        surviving_revision: None,
         node,
         address: None,
         since: None,
@@ -231,7 +231,7 @@ fn conclude(
         }
         RestoreKind::Waking => format!("back from hibernation: {what}"),
         RestoreKind::Recovery | RestoreKind::Repeat(_) => {
-            format!("restored, because a majority of members lost their data: {what}")
+            format!("restored, because the quorum was lost: {what}")
         }
     };
     parts.push(message + &details);
@@ -394,7 +394,7 @@ mod tests {
         assert_eq!(
             status.last_restore.unwrap().message.unwrap(),
             "lost the changes after revision 45, up to at least 67; a piece is missing; skipped as damaged: a; restored, \
-             because a majority of members lost their data: revision 45, from backup b and from the change log"
+             because the quorum was lost: revision 45, from backup b and from the change log"
         );
     }
 

@@ -2,7 +2,7 @@
 
 use api::names::{annotations, image};
 use api::resources::status::FailedPods;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::version::Version;
 use planner::{FailedTemplate, Image, Rollout};
@@ -12,7 +12,9 @@ use crate::apply::end_members;
 use crate::apply::step::StepRunner;
 use crate::clock;
 use crate::error::Error;
-use crate::k8s::containers::{ETCD_CONTAINER, PULL_CONTAINER, RESTORE_CONTAINER, never_ran};
+use crate::k8s::containers::{
+    ETCD_CONTAINER, PULL_CONTAINER, RESTORE_CONTAINER, app_container, is_running, never_ran,
+};
 use crate::observe::pods::pod_image::{desired_image, image_change};
 use crate::record::rollout;
 use crate::status::outcome::StepOutcome;
@@ -105,16 +107,12 @@ impl StepRunner<'_> {
 
 /// Whether the API server has answered that nothing is changed.
 fn is_refusal(error: &Error) -> bool {
-    match error {
-        Error::Conflict { .. } => true,
-        Error::Kubernetes { source, .. } => matches!(**source, kube::Error::Api(_)),
-        _ => false,
-    }
+    matches!(error, Error::Conflict { .. }) || crate::k8s::answer(error).is_some()
 }
 
 /// The annotations of a member whose image changes from `before` to `image`.
 pub fn image_annotations(pod: &Pod, before: Image, image: &Image, again: bool) -> Value {
-    let etcd = etcd_of(pod);
+    let etcd = app_container(pod, ETCD_CONTAINER);
     let last = image_change(pod);
     let back = last.as_ref().is_some_and(|change| change.from == *image);
     let change = image::Change {
@@ -125,7 +123,7 @@ pub fn image_annotations(pod: &Pod, before: Image, image: &Image, again: bool) -
         restarts: etcd
             .filter(|_| !never_ran(pod))
             .map_or(BEFORE_THE_FIRST, |etcd| etcd.restart_count),
-        unheard: back && last.is_some_and(|last| !last.started) && etcd.is_some_and(runs),
+        unheard: back && last.is_some_and(|last| !last.started) && etcd.is_some_and(is_running),
         again,
         back,
     };
@@ -134,15 +132,6 @@ pub fn image_annotations(pod: &Pod, before: Image, image: &Image, again: bool) -
         annotations::ETCD_VERSION: image.version.to_string(),
         annotations::IMAGE_CHANGE: serde_json::to_string(&change).unwrap_or_default(),
     })
-}
-
-fn etcd_of(pod: &Pod) -> Option<&ContainerStatus> {
-    let statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
-    statuses.into_iter().find(|container| container.name == ETCD_CONTAINER)
-}
-
-fn runs(container: &ContainerStatus) -> bool {
-    container.state.as_ref().is_some_and(|state| state.running.is_some())
 }
 
 /// The init containers with etcd's image run again after a reboot, when the node may no longer have the old image.

@@ -80,7 +80,6 @@ impl StepRunner<'_> {
         }
     }
 
-    /// Annotates the member's PVC, if any, with the etcd cluster whose data it holds.
     pub async fn mark_volume(&self, number: u32) -> Result<(), Error> {
         let Some(claim) = self.current.claims.get(&number) else { return Ok(()) };
         let Membership::Known(members) = &self.current.observed.membership else { return Ok(()) };
@@ -96,7 +95,6 @@ impl StepRunner<'_> {
         self.annotate_volume(number, &json!(notes)).await
     }
 
-    /// Adds these annotations to the member's PVC, if any.
     pub async fn annotate_volume(&self, number: u32, notes: &Value) -> Result<(), Error> {
         let Some(claim) = self.current.claims.get(&number) else { return Ok(()) };
         let change = json!({"metadata": {"annotations": notes}});

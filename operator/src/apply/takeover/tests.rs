@@ -1,5 +1,6 @@
 //! A namespace as a tool has restored it, in a fake API server.
 
+use api::resources::status::Problem;
 use futures::StreamExt;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -51,11 +52,11 @@ fn restored(cluster: Value) -> FakeApiServer {
 }
 
 /// The problem that is reported, and then the changes.
-async fn reconcile(table: &FakeApiServer) -> (Option<SpecProblem>, Vec<String>) {
+async fn reconcile(table: &FakeApiServer) -> (Option<Problem>, Vec<String>) {
     Box::pin(reconcile_once(table)).await
 }
 
-async fn reconcile_once(table: &FakeApiServer) -> (Option<SpecProblem>, Vec<String>) {
+async fn reconcile_once(table: &FakeApiServer) -> (Option<Problem>, Vec<String>) {
     let (client, _server) = table.serve();
     let (caches, triggers) = Caches::watch(&client, Some("shop"), false);
     let _watching = AbortOnDropHandle::new(tokio::spawn(async move {
@@ -182,6 +183,6 @@ async fn a_cluster_that_takes_over_volumes_is_to_be_compared_with_its_store() {
     object["spec"]["backup"] = json!({"pv": {"volumeSizeInMB": 64}});
     let table = restored(object);
     reconcile(&table).await;
-    let conditions = &table.get(&format!("{CLUSTERS}/kv")).unwrap()["status"]["conditions"];
-    assert_eq!(conditions[0]["reason"], "NotCompared");
+    let status = &table.get(&format!("{CLUSTERS}/kv")).unwrap()["status"];
+    assert_eq!(status["records"]["isComparing"], true);
 }

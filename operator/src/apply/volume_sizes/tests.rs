@@ -1,12 +1,12 @@
 //! What is requested from the API server for a `PersistentVolumeClaim` that exists, and which
 //! problem is reported.
 
-use crate::effective::volumes::as_claimed;
-use crate::effective::volumes::with_possible_size;
 use std::sync::Arc;
 
-use api::names::condition::{STORAGE_READY, reason};
+use api::names::condition::STORAGE_READY;
+use api::names::reason::Reason;
 use api::resources::Cluster;
+use api::resources::status::Problem;
 use http::{Request, Response, StatusCode};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -15,13 +15,11 @@ use planner::{NodeState, Observed, PodState};
 use tower_test::mock;
 
 use super::*;
-use crate::effective::volumes::{problems, unbound};
+use crate::effective::volumes::{as_claimed, problems, unbound, with_possible_size};
 use crate::observe::etcd::EtcdState;
 use crate::observe::pods;
-use crate::observe::pods::volumes::asks_for_another_size;
-use crate::observe::pods::volumes::needs_remount;
+use crate::observe::pods::volumes::{asks_for_another_size, needs_remount};
 use crate::observe::state::ClusterState;
-use crate::spec::SpecProblem;
 use crate::spec::validate;
 
 fn cluster(size: &str) -> Effective {
@@ -72,7 +70,7 @@ async fn followed(
     cluster: &Effective,
     claim: PersistentVolumeClaim,
     refusal: Option<&str>,
-) -> (Vec<Value>, Option<SpecProblem>) {
+) -> (Vec<Value>, Option<Problem>) {
     let (service, mut server) = mock::pair::<Request<Body>, Response<Body>>();
     let client = Client::new(service, "shop");
     let (current, mut refusals) = (current(claim), RefusedSizes::default());
@@ -123,7 +121,7 @@ async fn a_larger_size_is_requested_for_the_claim_that_was_read() {
     assert_eq!(sent[0]["spec"]["resources"]["requests"]["storage"], "3Gi");
     assert_eq!(sent[0]["metadata"], json!({"uid": "c-3", "resourceVersion": "77"}));
     let problem = problem.unwrap();
-    assert_eq!((problem.condition, problem.reason), (STORAGE_READY, reason::VOLUME_GROWING));
+    assert_eq!((problem.condition(), problem.reason), (STORAGE_READY, Reason::VolumeGrowing));
 }
 
 /// A `PersistentVolumeClaim` that requests more than its volume has.
@@ -145,7 +143,7 @@ async fn a_size_that_the_storage_cannot_give_is_reported_and_lowered() {
     let (sent, problem) = followed(&cluster("800Gi"), claim.clone(), None).await;
     assert_eq!(sent, [Value::Null; 0]);
     let problem = problem.unwrap();
-    assert_eq!(problem.reason, reason::VOLUME_NOT_GROWN);
+    assert_eq!(problem.reason, Reason::VolumeNotGrown);
     assert!(
         problem.message.contains(why) && problem.message.contains("stays at 2Gi"),
         "{problem:?}"
@@ -177,7 +175,7 @@ async fn a_refused_size_is_reported_with_the_message_of_kubernetes_and_not_reque
     let (sent, problem) = followed(&cluster("3Gi"), claim(), Some(why)).await;
     assert_eq!(sent.len(), 1, "asked twice");
     let problem = problem.unwrap();
-    assert_eq!(problem.reason, reason::VOLUME_NOT_GROWN);
+    assert_eq!(problem.reason, Reason::VolumeNotGrown);
     for words in [why, "data-orders-0003", "stays at 2Gi", "3Gi"] {
         assert!(problem.message.contains(words), "{words}: {}", problem.message);
     }
@@ -194,7 +192,7 @@ fn a_volume_that_may_be_lost_is_reported_while_the_user_can_save_it() {
     let problem =
         crate::effective::volumes::problems(&cluster("2Gi"), &current, &RefusedSizes::default())
             .unwrap();
-    assert_eq!(problem.reason, reason::VOLUME_GOING);
+    assert_eq!(problem.reason, Reason::VolumeGoing);
     assert!(
         problem.message.contains("keep that pod until all other members are healthy"),
         "{}",
@@ -283,7 +281,7 @@ fn a_member_that_waits_for_its_volume_is_reported_and_one_that_waits_for_a_node_
         problems(&cluster, &current, &RefusedSizes::default())
     };
     let found = problem("pod has unbound immediate PersistentVolumeClaims").unwrap();
-    assert_eq!((found.reason, found.blocks), (reason::VOLUME_PENDING, false));
+    assert_eq!((found.reason, found.blocks), (Reason::VolumePending, false));
     for way in ["storage.volumeClaimTemplate.spec.storageClassName", "{enabled: false}"] {
         assert!(found.message.contains(way), "{found:?}");
     }
@@ -326,7 +324,7 @@ const FILE_SYSTEM_PENDING: &str = "FileSystemResizePending";
 
 #[test]
 fn a_member_restarts_once_for_its_file_system_and_then_the_status_has_the_remedy() {
-    let (growing, not_grown) = (reason::VOLUME_GROWING, reason::VOLUME_NOT_GROWN);
+    let (growing, not_grown) = (Reason::VolumeGrowing, Reason::VolumeNotGrown);
     for (condition, waited, pod_age, restarts, reason, words) in [
         (FILE_SYSTEM_PENDING, 1, 60, false, growing, "is being resized to 3Gi"),
         (FILE_SYSTEM_PENDING, 3, 60, true, growing, "is being resized to 3Gi"),

@@ -24,14 +24,12 @@ use crate::error::CertificateError;
 const WEEK: SignedDuration = SignedDuration::from_hours(7 * 24);
 const WHAT: &str = "a CA";
 
-/// The CA of the operator, which signs for sidecars.
 pub const OF_SIDECARS: CaOptions<'static> = CaOptions {
     name: "etcd-operator",
     life: SignedDuration::from_hours(10 * 365 * 24),
     trusted_by: TrustedBy::Sidecars,
 };
 
-/// A CA with its successor, as a Secret holds them.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CertificateAuthority {
     /// Signs now.
@@ -42,14 +40,11 @@ pub struct CertificateAuthority {
     pub trusted: String,
 }
 
-/// What a CA is made with.
 #[derive(Clone, Copy, Debug)]
 pub struct CaOptions<'a> {
     /// Common name in the certificate.
     pub name: &'a str,
-    /// How long the certificate is valid.
     pub life: SignedDuration,
-    /// Decides when a successor may sign.
     pub trusted_by: TrustedBy<'a>,
 }
 
@@ -80,7 +75,6 @@ impl CaOptions<'_> {
 }
 
 impl CertificateAuthority {
-    /// The first CA.
     pub fn first(options: &CaOptions<'_>, now: Timestamp) -> Result<Self, CertificateError> {
         let current = make(options.name, options.life, now)?;
         let first = Self { trusted: current.certificate.clone(), current, next: None };
@@ -133,7 +127,6 @@ impl CertificateAuthority {
     }
 }
 
-/// Makes the certificate of a CA, signed by itself.
 pub fn make(
     name: &str,
     life: SignedDuration,

@@ -16,9 +16,7 @@ const END: &str = "-----END CERTIFICATE-----";
 /// One certificate of a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ParsedCertificate {
-    /// Begin of its validity.
     pub from: Timestamp,
-    /// End of its validity.
     pub until: Timestamp,
     /// It is trusted, and has signed another one of the chain.
     pub is_ca: bool,
@@ -31,7 +29,6 @@ impl ParsedCertificate {
     }
 }
 
-/// The first certificate of a PEM text.
 pub fn validity(certificate: &str) -> Option<ParsedCertificate> {
     validity_of_der(&read(certificate).first()?.contents)
 }

@@ -21,13 +21,10 @@ pub const LIFE: SignedDuration = SignedDuration::from_hours(365 * 24);
 /// The use that a certificate is limited to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// Server authentication.
     Server,
-    /// Client authentication.
     Client,
 }
 
-/// A certificate that is needed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateRequest {
     /// Common name of the subject; empty for a certificate that names no user.
@@ -49,7 +46,6 @@ impl CertificateRequest {
         self.sign_for(LIFE, ca, now)
     }
 
-    /// Signs a certificate with a new key.
     pub fn sign_for(
         &self,
         life: SignedDuration,
@@ -89,7 +85,6 @@ impl CertificateRequest {
         is_fresh && has_its_key(stored) && self.is_signed(pem, ca).unwrap_or(false)
     }
 
-    /// `None` if one of the two cannot be read.
     fn is_signed(&self, pem: &str, ca: &CertifiedKey) -> Option<bool> {
         let (_, leaf) = parse_x509_pem(pem.as_bytes()).ok()?;
         let (_, issuer) = parse_x509_pem(ca.certificate.as_bytes()).ok()?;
@@ -114,7 +109,6 @@ impl CertificateRequest {
     }
 }
 
-/// A name in a certificate, as a request has it.
 fn name(name: &GeneralName<'_>) -> String {
     match name {
         GeneralName::DNSName(name) => (*name).to_owned(),

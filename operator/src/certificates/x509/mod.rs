@@ -18,12 +18,9 @@ use x509_parser::pem::parse_x509_pem;
 use crate::error::CertificateError;
 use crate::spec::pod_template;
 
-/// A certificate with its private key, both as PEM.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CertifiedKey {
-    /// The certificate.
     pub certificate: String,
-    /// The private key.
     pub key: Secret<String>,
 }
 
@@ -42,7 +39,6 @@ impl CertifiedKey {
 /// Clocks differ, so a certificate is valid from this long before it was made.
 const EARLIER: SignedDuration = SignedDuration::from_hours(1);
 
-/// Sets the time for which a certificate is valid.
 fn set_life(
     params: &mut CertificateParams,
     now: Timestamp,

@@ -14,24 +14,24 @@ use api::resources::{Backup, BackupPhase, BackupStatus, Cluster};
 use api::sidecar_protocol::{BackupOrder, BackupRequest, store_identity};
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
-use kube::{Api, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 use planner::{OrderRetry, OrderState, OrderStep};
 use serde_json::json;
 
 use crate::apply::backup_objects;
 use crate::apply::backup_objects::diff;
-use crate::apply::sidecar::BackupContext;
 use crate::clock;
 use crate::controllers::backup::next_step::{BackupSource, BackupStep, next};
 use crate::controllers::context::Context;
+use crate::controllers::decision::backup_context;
 use crate::error::{Error, SidecarError};
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::objects::Objects;
-use crate::k8s::watches::GuardedBackup;
-use crate::k8s::{finalizer, is_namespace_ending, with_timeout};
+use crate::k8s::watches::{GuardedBackup, GuardedCluster};
+use crate::k8s::{finalizer, is_namespace_ending};
 use crate::observe::backups::archive;
 use crate::sidecar::client::SidecarClient;
-use crate::spec::{Effective, Spec, backup};
+use crate::spec::{Effective, Spec, backup, store_url};
 use crate::status::ready;
 
 /// How long one reconcile waits for the end of an upload. A longer wait would delay the end of the process.
@@ -43,7 +43,6 @@ const AT_ONCE: Duration = Duration::from_millis(50);
 /// The sidecar retries, so a failure is final.
 const RETRY: OrderRetry = OrderRetry { after: None, until: None };
 
-/// Reconciles one `Backup`.
 pub async fn reconcile(guarded: Arc<GuardedBackup>, ctx: Arc<Context>) -> Result<Action, Error> {
     let Ok(cached) = &guarded.0 else {
         tracing::warn!(backup = guarded.name_any(), "malformed Backup");
@@ -68,18 +67,20 @@ pub async fn reconcile(guarded: Arc<GuardedBackup>, ctx: Arc<Context>) -> Result
 
 /// Thousands of recreated objects may wait for a cluster that never comes back, so this reads only the caches.
 fn waits_for_a_sidecar(backup: &Backup, ctx: &Context) -> bool {
-    let key =
-        ObjectRef::new(&backup.spec.cluster_name).within(&backup.namespace().unwrap_or_default());
-    let uid = ctx.caches.clusters.get(&key).and_then(|cluster| cluster.uid());
+    let uid = cluster_of(backup, ctx).and_then(|cluster| cluster.uid());
     backup.metadata.deletion_timestamp.is_none()
         && ready::has_status(backup, &recreated::waiting(backup))
         && uid.and_then(|uid| ctx.backup.watches.client(&uid)).is_none()
 }
 
+fn cluster_of(backup: &Backup, ctx: &Context) -> Option<Arc<GuardedCluster>> {
+    let namespace = backup.namespace().unwrap_or_default();
+    ctx.caches.clusters.get(&ObjectRef::new(&backup.spec.cluster_name).within(&namespace))
+}
+
 async fn one_step(cached: &Backup, ctx: &Context) -> Result<Action, Error> {
-    let api: Api<Backup> =
-        Api::namespaced(ctx.client.clone(), &cached.namespace().unwrap_or_default());
-    let read = with_timeout("reading the backup", api.get_opt(&cached.name_any())).await?;
+    let backups = Objects::<Backup>::in_namespace_of(&ctx.client, cached);
+    let read = backups.get(&cached.name_any(), "reading the backup").await?;
     let Some(backup) = read else { return Ok(Action::await_change()) };
     let (source, sidecar) = source(&backup, ctx).await;
     match (next(&backup, &source, clock::now(), ctx.started), sidecar) {
@@ -116,11 +117,7 @@ async fn one_step(cached: &Backup, ctx: &Context) -> Result<Action, Error> {
 
 /// The state of the cluster that the backup is of, and the client of its sidecar.
 async fn source(backup: &Backup, ctx: &Context) -> (BackupSource, Option<Arc<SidecarClient>>) {
-    let namespace = backup.namespace().unwrap_or_default();
-    let key = ObjectRef::new(&backup.spec.cluster_name).within(&namespace);
-    let Some(guarded) = ctx.caches.clusters.get(&key) else {
-        return (BackupSource::NoCluster, None);
-    };
+    let Some(guarded) = cluster_of(backup, ctx) else { return (BackupSource::NoCluster, None) };
     let Ok(cluster) = &guarded.0 else { return (BackupSource::NoPolicy, None) };
     let uid = cluster.uid().unwrap_or_default();
     let phase = cluster.status.as_ref().and_then(|status| status.phase);
@@ -144,9 +141,7 @@ async fn source(backup: &Backup, ctx: &Context) -> (BackupSource, Option<Arc<Sid
 /// Whether the cluster's policy names another store than the backup's. The sidecar would not find the backup there, and
 /// would report it as removed.
 fn is_in_another_store(backup: &Backup, ctx: &Context) -> bool {
-    let key =
-        ObjectRef::new(&backup.spec.cluster_name).within(&backup.namespace().unwrap_or_default());
-    let Some(guarded) = ctx.caches.clusters.get(&key) else { return false };
+    let Some(guarded) = cluster_of(backup, ctx) else { return false };
     let Ok(cluster) = &guarded.0 else { return false };
     match backup::place(cluster, &ctx.backup.defaults) {
         Some(Ok(policy)) => !diff::lies_in(backup, &store_identity(&policy.store)),
@@ -155,20 +150,15 @@ fn is_in_another_store(backup: &Backup, ctx: &Context) -> bool {
 }
 
 async fn sidecar(cluster: &Cluster, ctx: &Context) -> Result<Option<Arc<SidecarClient>>, Error> {
-    backups_of(&Effective::without_members(Spec::validate(cluster)), ctx).sidecar().await
-}
-
-fn backups_of<'a>(cluster: &'a Effective, ctx: &'a Context) -> BackupContext<'a> {
-    BackupContext { client: &ctx.client, caches: &ctx.caches, memory: &ctx.backup, cluster }
+    backup_context(&Effective::without_members(Spec::validate(cluster)), ctx).sidecar().await
 }
 
 /// The store that the sidecar has yet to move to. The cache may lack an edit that was applied together with the `Backup`.
 async fn awaited_store(backup: &Backup, ctx: &Context) -> Result<Option<String>, Error> {
-    let api: Api<Cluster> =
-        Api::namespaced(ctx.client.clone(), &backup.namespace().unwrap_or_default());
-    let read = with_timeout("reading the cluster", api.get_opt(&backup.spec.cluster_name)).await?;
+    let clusters = Objects::<Cluster>::in_namespace_of(&ctx.client, backup);
+    let read = clusters.get(&backup.spec.cluster_name, "reading the cluster").await?;
     Ok(read.and_then(|cluster| {
-        backups_of(&Effective::without_members(Spec::validate(&cluster)), ctx)
+        backup_context(&Effective::without_members(Spec::validate(&cluster)), ctx)
             .awaited_store(&cluster)
     }))
 }
@@ -182,10 +172,11 @@ async fn order(
     ctx: &Context,
 ) -> Result<Action, Error> {
     if let Some(store) = Box::pin(awaited_store(backup, ctx)).await? {
+        let store = store_url::readable(&store);
         let message = format!(
             "waiting for the backup sidecar to open {store}; see the Cluster's condition BackupHealthy"
         );
-        return report(backup, pending(backup, message), ctx).await;
+        return report(backup, next_step::pending_status(backup, message), ctx).await;
     }
     let order = BackupOrder { reason: "on-demand".into(), ..BackupOrder::default() };
     let is_new = backup.status.as_ref().and_then(|status| status.phase).is_none();
@@ -193,7 +184,9 @@ async fn order(
     let id = backup.uid().unwrap_or_default();
     let status = match sidecar.order(&id, &order, wait).await {
         Ok(request) => status_of(&request, source),
-        Err(error) => pending(backup, format!("waiting for the backup sidecar: {error}")),
+        Err(error) => {
+            next_step::pending_status(backup, format!("waiting for the backup sidecar: {error}"))
+        }
     };
     report(backup, status, ctx).await
 }
@@ -218,16 +211,6 @@ fn status_of(request: &BackupRequest, source: &BackupSource) -> BackupStatus {
     }
 }
 
-/// The other fields stay, such as the UID of the cluster that has the order.
-fn pending(backup: &Backup, message: String) -> BackupStatus {
-    BackupStatus {
-        phase: Some(BackupPhase::Pending),
-        message: Some(message),
-        ..backup.status.clone().unwrap_or_default()
-    }
-}
-
-/// Writes the status if it has changed, and publishes an Event at the end.
 async fn report(backup: &Backup, status: BackupStatus, ctx: &Context) -> Result<Action, Error> {
     let before = backup.status.as_ref().and_then(|status| status.phase);
     let phase = status.phase;
@@ -235,12 +218,13 @@ async fn report(backup: &Backup, status: BackupStatus, ctx: &Context) -> Result<
     if !ready::has_status(backup, &status) || next_step::is_behind(backup) {
         backup_objects::write_status(&ctx.client, backup, status).await?;
     }
-    let event = |warning, reason, note| ClusterEvent { warning, reason, note, pod: None };
     let event = match phase {
         Some(BackupPhase::Stored | BackupPhase::Verified) if before != phase => {
-            event(false, "BackupStored", "the backup was stored".to_owned())
+            ClusterEvent::normal("BackupStored", "the backup was stored")
         }
-        Some(BackupPhase::Failed) if before != phase => event(true, "BackupFailed", message),
+        Some(BackupPhase::Failed) if before != phase => {
+            ClusterEvent::warning("BackupFailed", message)
+        }
         _ if phase.is_some_and(next_step::is_end) => return Ok(Action::await_change()),
         Some(BackupPhase::Uploading) => return Ok(Action::requeue(AT_ONCE)),
         _ => return Ok(Action::requeue(AGAIN)),
@@ -292,7 +276,6 @@ async fn set_kept(
     }
 }
 
-/// Removes the stored backup, then the finalizer.
 async fn remove(
     backup: &Backup,
     id: &str,
@@ -326,7 +309,6 @@ async fn release(
     Ok(Action::await_change())
 }
 
-/// Says when a failed reconcile is repeated.
 #[allow(clippy::needless_pass_by_value, reason = "the controller hands over these")]
 pub fn on_error(backup: Arc<GuardedBackup>, error: &Error, ctx: Arc<Context>) -> Action {
     ctx.metrics.failed(error.reason());

@@ -17,25 +17,18 @@ const TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 /// The state of the cluster that a backup is of.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupSource {
-    /// There is no cluster of that name.
     NoCluster,
-    /// The cluster has no backup policy.
     NoPolicy,
-    /// The cluster is being deleted.
     Deleted {
-        /// Its UID.
         uid: String,
     },
     /// The cluster is hibernated: its sidecar can be called, but no member runs.
     Hibernated {
-        /// Its UID.
         uid: String,
     },
-    /// The cluster's sidecar cannot be reached, and why.
     Unreachable(String),
     /// The cluster's sidecar can be called.
     Ready {
-        /// Its UID.
         uid: String,
     },
 }
@@ -50,20 +43,14 @@ impl BackupSource {
     }
 }
 
-/// What the reconcile does next.
 #[derive(Clone, Debug, PartialEq)]
 pub enum BackupStep {
     /// Nothing until the object changes.
     None,
-    /// It waits.
     Wait,
-    /// It adds the finalizer that delays the deletion of the object.
     AddFinalizer,
-    /// It removes the finalizer, after this Event.
     Release(Option<ClusterEvent>),
-    /// It removes the stored backup of this ID.
     Remove(String),
-    /// It orders the backup, or asks for the state of the order.
     Order,
     /// It notes in an annotation with this value which backup was stored.
     Annotate(String),
@@ -71,7 +58,6 @@ pub enum BackupStep {
     LookUp,
     /// It keeps the stored backup for good, or leaves it to retention again.
     SetKept(bool),
-    /// It writes this status.
     Report(Box<BackupStatus>),
 }
 
@@ -114,7 +100,6 @@ pub fn is_behind(backup: &Backup) -> bool {
     observed.is_some() && observed != backup.metadata.generation
 }
 
-/// Whether this phase is the last.
 pub fn is_end(phase: BackupPhase) -> bool {
     !matches!(phase, BackupPhase::Pending | BackupPhase::Uploading)
 }
@@ -194,7 +179,7 @@ fn delete(
 
 /// The Event for a stored backup that is not removed with its object.
 pub fn kept(note: String) -> ClusterEvent {
-    ClusterEvent { warning: true, reason: "BackupKept", note, pod: None }
+    ClusterEvent::warning("BackupKept", note)
 }
 
 /// The same for a backup in a store that the policy no longer names.
@@ -260,10 +245,13 @@ fn failed(message: String) -> BackupStep {
 }
 
 /// The other fields of the status stay, such as the UID of the cluster that has the order.
-fn pending(message: String, backup: &Backup) -> BackupStep {
+pub fn pending_status(backup: &Backup, message: String) -> BackupStatus {
     let before = backup.status.clone().unwrap_or_default();
-    let phase = Some(BackupPhase::Pending);
-    BackupStep::Report(Box::new(BackupStatus { phase, message: Some(message), ..before }))
+    BackupStatus { phase: Some(BackupPhase::Pending), message: Some(message), ..before }
+}
+
+fn pending(message: String, backup: &Backup) -> BackupStep {
+    BackupStep::Report(Box::new(pending_status(backup, message)))
 }
 
 #[cfg(test)]

@@ -40,8 +40,7 @@ pub async fn look_up(stored: StoredAs<'_>, sidecar: &SidecarClient) -> BackupSta
 fn missing(StoredAs { uid, id }: StoredAs<'_>) -> BackupStatus {
     let message = format!(
         "this object was recreated, but the cluster's stores do not have its backup {id} of the cluster with UID \
-         {uid}; if spec.backup names the wrong store, correct it and recreate this object. To take a new backup, \
-         create another Backup"
+         {uid}: check spec.backup, and recreate this object"
     );
     status(BackupPhase::Failed, message)
 }

@@ -7,7 +7,6 @@ use crate::error::Error;
 pub struct PostponedError(Option<Error>);
 
 impl PostponedError {
-    /// Keeps the error of this result for later, or returns its value.
     pub fn keep<T>(&mut self, result: Result<T, Error>) -> Option<T> {
         match result {
             Ok(value) => Some(value),
@@ -18,7 +17,6 @@ impl PostponedError {
         }
     }
 
-    /// The error, or else this value.
     pub fn or<T>(self, value: T) -> Result<T, Error> {
         self.0.map_or(Ok(value), Err)
     }

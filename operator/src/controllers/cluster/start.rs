@@ -16,7 +16,7 @@ pub async fn record(decided: &Decision, ctx: &Context) -> Result<bool, Error> {
     let begins = matches!(decided.plan.step, Some(Step::SaveRecord(RecordChange::Restore(_))));
     if begins && !check.warnings.is_empty() {
         let note = check.warnings.join("; ");
-        let event = ClusterEvent { warning: true, reason: "RestoreDiffers", note, pod: None };
+        let event = ClusterEvent::warning("RestoreDiffers", note);
         ctx.event_recorder.publish(cluster.as_ref(), &[event]).await;
     }
     let (record, version, tls) = (check.record.clone(), check.version.clone(), check.tls);

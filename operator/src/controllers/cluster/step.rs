@@ -5,23 +5,21 @@ use std::sync::Arc;
 use kube::runtime::reflector::ObjectRef;
 use planner::{Phase, PodRefusal, Step};
 
-use crate::apply::authentication;
 use crate::apply::dry_run::DryRun;
 use crate::apply::quota::is_exceeded;
 use crate::apply::step::StepRunner;
-use crate::apply::{end_members, leave_adopted};
+use crate::apply::{authentication, end_members, leave_adopted};
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context, decide};
 use crate::controllers::frozen_users;
-use crate::controllers::report::StepAttempt;
 use crate::error::Error;
 use crate::k8s::is_namespace_ending;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::metrics::{StepResult, step_name};
 use crate::observe::history::History;
 use crate::observe::members::refused_pods::{NEW_MEMBER, member_key};
-use crate::status::outcome::StepOutcome;
+use crate::status::outcome::{StepAttempt, StepOutcome};
 
 /// Takes the planned step, if a fresh read confirms it.
 pub async fn take(
@@ -38,12 +36,8 @@ pub async fn take(
         return Ok((decided, Ok(None)));
     };
     let Some(step) = decided.plan.step.clone() else { return Ok((decided, Ok(None))) };
-    if ctx
-        .other_operators
-        .fresh_holder(&ctx.client, &decided.current.name.namespace)
-        .await?
-        .is_some()
-    {
+    let namespace = &decided.current.name.namespace;
+    if ctx.other_operators.fresh_holder(&ctx.client, namespace).await?.is_some() {
         return Ok((decided, Ok(None)));
     }
     let last = &mut history.authentication;

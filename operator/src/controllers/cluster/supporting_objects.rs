@@ -15,7 +15,7 @@ use crate::observe::name_clash;
 /// Applies Services, the disruption budget, volume sizes and the pods' metadata. Nothing changes
 /// while the cluster is paused or blocked.
 pub async fn apply(decided: &Decision, ctx: &Context, history: &mut History) -> Result<(), Error> {
-    if decided.plan.phase != Phase::Paused && decided.cluster.blocked().is_none() {
+    if decided.plan.phase != Phase::Paused && decided.answers.blocked().is_none() {
         // Also if no backup was found: the spec may name another store by now.
         let backups = &backup_context(&decided.cluster, ctx);
         match Box::pin(server::wanted(&decided.current, backups)).await? {
@@ -41,13 +41,9 @@ pub async fn apply(decided: &Decision, ctx: &Context, history: &mut History) -> 
     let kept = Box::pin(foreign_data::keep_volumes(&ctx.client, &decided.current)).await;
     let metadata = pod_metadata::follow_spec(&ctx.client, &decided.cluster, &decided.current).await;
     let pulled = pull_image(decided, ctx, history).await;
-    objects::apply_all(&ctx.client, &ctx.caches, &decided.cluster, &decided.current)
-        .await
-        .and(pulled)
-        .and(labelled)
-        .and(volumes)
-        .and(kept)
-        .and(metadata)
+    let applied =
+        objects::apply_all(&ctx.client, &ctx.caches, &decided.cluster, &decided.current).await;
+    applied.and(pulled).and(labelled).and(volumes).and(kept).and(metadata)
 }
 
 /// Creates and deletes the pod that pulls the next member's image, and remembers if Kubernetes refuses it.

@@ -18,12 +18,11 @@ use crate::controllers::freeze;
 use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::watches::ReadFrom;
-use crate::k8s::{cluster_status, finalizer};
+use crate::k8s::{cluster_status, finalizer, name_of};
 use crate::observe::etcd::EtcdState;
 use crate::observe::history::History;
 use crate::observe::old_cluster::{copy_source, old_members};
-use crate::observe::owned_pods;
-use crate::observe::record;
+use crate::observe::{owned_pods, record};
 
 /// After this time the deletion no longer waits for etcd.
 const TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
@@ -36,16 +35,12 @@ pub async fn cancel(
     ctx: &Context,
     history: &History,
 ) -> Result<Action, Error> {
-    let name = ClusterName {
-        namespace: cluster.namespace().unwrap_or_default(),
-        name: cluster.name_any(),
-    };
+    let name = name_of(cluster.as_ref());
     if let Some(frozen) = copy_source::frozen(cluster) {
         return match Box::pin(freeze::end(frozen, &name.namespace, ctx, history)).await {
             Ok(()) => {
                 let note = "the running etcd was not copied, and accepts writes again".to_owned();
-                let reason = "AdoptionCancelled";
-                let event = ClusterEvent { warning: false, reason, note, pod: None };
+                let event = ClusterEvent::normal("AdoptionCancelled", note);
                 release(cluster, Some(event), ctx).await
             }
             Err(why) => {
@@ -64,9 +59,7 @@ pub async fn cancel(
             Box::pin(volumes::delete(cluster, true, ctx)).await?;
             let note =
                 "its members have left the running etcd, which continues as before".to_owned();
-            let reason = "AdoptionCancelled";
-            release(cluster, Some(ClusterEvent { warning: false, reason, note, pod: None }), ctx)
-                .await
+            release(cluster, Some(ClusterEvent::normal("AdoptionCancelled", note)), ctx).await
         }
         Ok(Left::OwnMembers) => {
             let cluster = forget(cluster, ctx).await?;
@@ -94,9 +87,9 @@ async fn give_up(cluster: &Arc<Cluster>, note: String, ctx: &Context) -> Result<
     if clock::now().duration_since(since) < TIMEOUT {
         return Ok(Action::requeue(AGAIN));
     }
-    let event = ClusterEvent { warning: true, reason: "AdoptionNotCancelled", note, pod: None };
+    let event = ClusterEvent::warning("AdoptionNotCancelled", note);
     let cluster = forget(cluster, ctx).await?;
-    release(&cluster, Some(event), ctx).await
+    Box::pin(release(&cluster, Some(event), ctx)).await
 }
 
 /// What the old members and those of the Cluster answer.
@@ -125,7 +118,7 @@ async fn forget(cluster: &Arc<Cluster>, ctx: &Context) -> Result<Arc<Cluster>, E
     if status.adoption.take().is_none() {
         return Ok(Arc::clone(cluster));
     }
-    cluster_status::write(&ctx.client, cluster, status).await
+    Box::pin(cluster_status::write(&ctx.client, cluster, status)).await
 }
 
 async fn release(

@@ -38,8 +38,7 @@ impl LastWrite {
         };
         note_freeze(&ctx.client, &claims, true).await?;
         let revisions = frozen_at(&member).await;
-        let revisions =
-            revisions.map_err(|source| Error::Etcd { what: "freezing etcd", source })?;
+        let revisions = revisions.map_err(Error::etcd("freezing etcd"))?;
         Ok(Some(Self { member, revisions }))
     }
 

@@ -23,8 +23,8 @@ use api::resources::status::{FinalBackupStatus, Phase};
 use api::sidecar_protocol::{BackupOrder, RequestState, store_identity};
 use hyper::StatusCode;
 use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt;
 use kube::runtime::controller::Action;
-use kube::{Api, ResourceExt};
 
 use crate::apply::backup_objects::BackupObjects;
 use crate::apply::backup_volume::BackupClaim;
@@ -32,15 +32,14 @@ use crate::apply::sidecar::BackupContext;
 use crate::apply::volume_lifetime;
 use crate::clock;
 use crate::controllers::context::Context;
+use crate::controllers::decision::backup_context;
 use crate::controllers::deletion::last_write::LastWrite;
 use crate::controllers::deletion::next_step::{AGAIN, DeletionStep, DeletionTask, SidecarAnswer};
 use crate::error::{Error, SidecarError};
-use crate::k8s::cluster_status;
 use crate::k8s::events::ClusterEvent;
-use crate::k8s::finalizer;
-use crate::k8s::is_refused;
+use crate::k8s::objects::Objects;
 use crate::k8s::watches::GuardedCluster;
-use crate::k8s::with_timeout;
+use crate::k8s::{cluster_status, finalizer, is_refused};
 use crate::observe::history::History;
 use crate::sidecar::client::SidecarClient;
 use crate::spec::backup::ValidatedBackup;
@@ -54,7 +53,6 @@ const WATCH_DELAY: Duration = Duration::from_millis(200);
 /// How long a deletion waits when its progress cannot be written into the status.
 const TIMEOUT_WITHOUT_STATUS: SignedDuration = SignedDuration::from_mins(5);
 
-/// Reconciles a cluster that is being deleted.
 pub async fn reconcile(
     guarded: &GuardedCluster,
     ctx: &Context,
@@ -96,8 +94,7 @@ fn task(
         None => return Err(None),
         Some(Err(problem)) => {
             let note = format!("no final backup was taken: {problem}");
-            let reason = "FinalBackupFailed";
-            return Err(Some(ClusterEvent { warning: true, reason, note, pod: None }));
+            return Err(Some(ClusterEvent::warning("FinalBackupFailed", note)));
         }
         Some(Ok(backup)) => backup,
     };
@@ -120,9 +117,8 @@ fn is_hibernated(cluster: &Cluster) -> bool {
 
 /// The cluster as the API server has it; `None` if it no longer waits for the operator.
 async fn read(guarded: &GuardedCluster, ctx: &Context) -> Result<Option<Arc<Cluster>>, Error> {
-    let namespace = guarded.namespace().unwrap_or_default();
-    let api: Api<Cluster> = Api::namespaced(ctx.client.clone(), &namespace);
-    let there = with_timeout("reading the cluster", api.get_opt(&guarded.name_any())).await?;
+    let clusters = Objects::<Cluster>::in_namespace_of(&ctx.client, guarded);
+    let there = clusters.get(&guarded.name_any(), "reading the cluster").await?;
     let waits = |cluster: &Cluster| {
         cluster.metadata.deletion_timestamp.is_some()
             && finalizers::OF_CLUSTERS.iter().any(|finalizer| finalizer::is_on(cluster, finalizer))
@@ -262,12 +258,7 @@ impl Deletion<'_> {
         known: &FinalBackupStatus,
         last_write: Option<&LastWrite>,
     ) -> SidecarAnswer {
-        let backups = BackupContext {
-            client: &self.ctx.client,
-            caches: &self.ctx.caches,
-            memory: &self.ctx.backup,
-            cluster: self.validated,
-        };
+        let backups = backup_context(self.validated, self.ctx);
         let answer = self.ask_sidecar(&backups, task, known, last_write).await;
         let SidecarAnswer::Unreachable(why) = answer else { return answer };
         if sidecar_gone::is_gone(&self.ctx.client, self.cluster).await.unwrap_or(false) {
@@ -377,10 +368,7 @@ impl Deletion<'_> {
             status: None,
         };
         let update = async {
-            let stored = client
-                .list()
-                .await
-                .map_err(|source| Error::Sidecar { what: "listing the backups", source })?;
+            let stored = client.list().await.map_err(Error::sidecar("listing the backups"))?;
             loop {
                 match objects.apply(&stored, client).await {
                     Ok(true) => {}

@@ -10,23 +10,15 @@ use crate::k8s::is_namespace_ending;
 use crate::k8s::objects::Objects;
 use crate::observe::state::ClusterState;
 
-/// The plan as the status reports it. It advises no recovery if the namespace is being deleted.
-pub async fn as_reported(plan: Plan, current: &ClusterState, client: &Client) -> Plan {
+/// Whether that is why the members are gone. The status advises no recovery then.
+pub async fn is_ending(plan: &Plan, current: &ClusterState, client: &Client) -> bool {
     let is_down = matches!(
         plan.phase,
         Phase::NoQuorum | Phase::QuorumLost | Phase::Recovering | Phase::Unrecoverable
     );
     let are_pods_deleted =
         current.pods.values().all(|pod| pod.metadata.deletion_timestamp.is_some());
-    let namespace = &current.name.namespace;
-    if !is_down || !are_pods_deleted || !is_being_deleted(client, namespace).await {
-        return plan;
-    }
-    let message = format!(
-        "the namespace {namespace} is being deleted: Kubernetes has stopped the members, and deletes this cluster \
-         within a few minutes"
-    );
-    Plan { phase: Phase::NoQuorum, message, ..plan }
+    is_down && are_pods_deleted && is_being_deleted(client, &current.name.namespace).await
 }
 
 /// The operator may not read namespaces, but the API server refuses to create objects in one that is being deleted.

@@ -22,42 +22,31 @@ pub const AGAIN: Duration = Duration::from_secs(2);
 /// What is done before the cluster may go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeletionTask {
-    /// A last backup is stored.
     Save,
-    /// All backups of the cluster are removed.
     CleanUp,
 }
 
-/// What the sidecar answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SidecarAnswer {
     /// The state of the order of the last backup.
     Order(Box<BackupRequest>),
-    /// All backups are removed.
     Removed,
     /// The store locks a backup, so that it cannot be removed.
     Locked(String),
-    /// Some backups are not removed yet.
     Left {
-        /// Their number.
         remaining: i64,
-        /// Why they are not removed.
         why: String,
     },
-    /// No answer, and why.
     Unreachable(String),
     /// The sidecar was deleted, and nothing creates another one.
     Gone,
 }
 
-/// What the deletion does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeletionStep {
     /// It publishes this Event and lets the cluster go.
     Release(ClusterEvent),
-    /// It writes this into the status and asks the sidecar again.
     Record(FinalBackupStatus),
-    /// It asks the sidecar again.
     Wait,
 }
 
@@ -66,7 +55,6 @@ pub fn begin(now: Timestamp) -> FinalBackupStatus {
     FinalBackupStatus { last_progress: seconds(now), received: 0, remaining: None, failures: 0 }
 }
 
-/// The step after this answer.
 pub fn next(
     task: DeletionTask,
     known: &FinalBackupStatus,
@@ -90,7 +78,7 @@ pub fn next(
     match OrderStep::next(order.as_ref(), &retry, now) {
         OrderStep::Done(backup) => {
             let note = format!("backup {} was stored before the deletion", backup.id);
-            DeletionStep::Release(event(false, "FinalBackupStored", note))
+            DeletionStep::Release(ClusterEvent::normal("FinalBackupStored", note))
         }
         OrderStep::GiveUp => DeletionStep::Release(failure(task, answer)),
         OrderStep::TryAgain => DeletionStep::Record(FinalBackupStatus {
@@ -103,26 +91,21 @@ pub fn next(
     }
 }
 
-fn event(warning: bool, reason: &'static str, note: String) -> ClusterEvent {
-    ClusterEvent { warning, reason, note, pod: None }
-}
-
 fn end_of_clean_up(answer: &SidecarAnswer) -> Option<ClusterEvent> {
     match answer {
         SidecarAnswer::Removed => {
             let note = "the backups of this cluster were removed, as its policy says";
-            Some(event(false, "BackupsRemoved", note.to_owned()))
+            Some(ClusterEvent::normal("BackupsRemoved", note))
         }
         SidecarAnswer::Locked(why) => {
             let note =
                 format!("backups of this cluster remain, because the store has locked them: {why}");
-            Some(event(true, "BackupsKept", note))
+            Some(ClusterEvent::warning("BackupsKept", note))
         }
         _ => None,
     }
 }
 
-/// The new status, if this answer shows progress.
 fn progress(
     known: &FinalBackupStatus,
     answer: &SidecarAnswer,
@@ -159,7 +142,7 @@ pub fn begun(task: DeletionTask) -> ClusterEvent {
             ("BackupsRemoving", "the deletion is waiting for the backups to be removed")
         }
     };
-    event(false, reason, format!("{note}; it gives up after a minute without progress"))
+    ClusterEvent::normal(reason, format!("{note}; it gives up after a minute without progress"))
 }
 
 /// The Event when the deletion stops waiting.
@@ -177,11 +160,11 @@ pub fn failure(task: DeletionTask, answer: &SidecarAnswer) -> ClusterEvent {
     match task {
         DeletionTask::Save => {
             let what = "what was written since the last backup was not saved before the deletion";
-            event(true, "FinalBackupFailed", format!("{what}: {why}"))
+            ClusterEvent::warning("FinalBackupFailed", format!("{what}: {why}"))
         }
         DeletionTask::CleanUp => {
             let note = format!("the backups of this cluster could not be removed: {why}");
-            event(true, "BackupsKept", note)
+            ClusterEvent::warning("BackupsKept", note)
         }
     }
 }

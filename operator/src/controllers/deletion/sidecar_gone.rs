@@ -9,6 +9,7 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 use crate::error::Error;
+use crate::k8s::containers::is_finished;
 use crate::k8s::with_timeout;
 
 /// Whether no sidecar of this cluster runs or will run. A pod that is being deleted may still finish a backup. The
@@ -25,7 +26,5 @@ pub async fn is_gone(client: &Client, cluster: &Cluster) -> Result<bool, Error> 
     let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
     let ours = ListParams::default().labels(&labels::sidecar_selector_text(&name, &uid)).limit(10);
     let pods = with_timeout("listing the sidecar's pods", pods.list(&ours)).await?;
-    let phase = |pod: &Pod| pod.status.as_ref().and_then(|status| status.phase.clone());
-    let has_ended = |pod| matches!(phase(pod).as_deref(), Some("Succeeded" | "Failed"));
-    Ok(pods.items.iter().all(has_ended))
+    Ok(pods.items.iter().all(is_finished))
 }

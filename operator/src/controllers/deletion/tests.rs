@@ -164,7 +164,8 @@ pub(crate) fn context(client: kube::Client, caches: Caches) -> Context {
         metrics: Metrics::register(registry.registry()),
         memories: crate::controllers::memory::Memories::default(),
         waiting: crate::controllers::waiting_pods::WaitingPods::default(),
-        progress: Progress::new(),
+        progress: Arc::new(Progress::new()),
+        lease: "etcd-operator/etcd-operator".into(),
         slots: Slots::default(),
         other_operators: other_operator::OtherOperators::new(Some("shop"), "shop"),
     }

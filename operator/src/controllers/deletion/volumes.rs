@@ -9,23 +9,20 @@ use api::names::labels::{CLUSTER_UID, COMPONENT, COMPONENT_MEMBER};
 use api::resources::Cluster;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
 use kube::{Client, ResourceExt};
-use planner::names::ClusterName;
 
 use crate::apply::foreign_data;
 use crate::apply::volume_lifetime::{is_disposable, note_freeze};
 use crate::controllers::context::Context;
 use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
-use crate::k8s::finalizer;
 use crate::k8s::objects::Objects;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
+use crate::k8s::{finalizer, name_of};
 use crate::observe::pods::volumes::{MemberVolumes, labelled};
 
 /// The members' claims that are not being deleted yet.
 pub async fn read(cluster: &impl ResourceExt, ctx: &Context) -> Result<MemberVolumes, Error> {
-    let (namespace, uid) = (cluster.namespace().unwrap_or_default(), cluster.uid());
-    let name = ClusterName { namespace, name: cluster.name_any() };
-    let uid = uid.unwrap_or_default();
+    let (name, uid) = (name_of(cluster), cluster.uid().unwrap_or_default());
     let mut claims = labelled(&ctx.client, &ctx.caches, &name, &uid, ReadFrom::Fresh).await?;
     claims.retain(|_, claim| claim.metadata.deletion_timestamp.is_none());
     Ok(claims)
@@ -101,8 +98,8 @@ async fn tidy_up(cluster: &Cluster, ctx: &Context) -> Result<(), Error> {
         return Ok(());
     }
     let note = format!(
-        "the members' volumes were kept, because they may hold the only copy of some data: to continue with it, \
-         create the cluster again; to delete them, run `kubectl -n {namespace} delete pvc -l \
+        "the members' volumes were kept, because they may hold the only copy of some data; a new Cluster of this \
+         name can take them over. To delete that data for good, run `kubectl -n {namespace} delete pvc -l \
          {COMPONENT}={COMPONENT_MEMBER},{CLUSTER_UID}={}`",
         uid.unwrap_or_default()
     );

@@ -30,7 +30,6 @@ use crate::status::ready;
 const FOLLOW: Duration = Duration::from_millis(250);
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Reconciles one `EtcdRestore`.
 pub async fn reconcile(guarded: Arc<GuardedRestore>, ctx: Arc<Context>) -> Result<Action, Error> {
     let Ok(request) = &guarded.0 else {
         tracing::warn!(restore = guarded.name_any(), "malformed EtcdRestore");
@@ -109,7 +108,6 @@ async fn back_up(request: &EtcdRestore, cluster: &Cluster, ctx: &Context) {
     }
 }
 
-/// Writes the status if it has changed, and publishes an Event at the end.
 async fn report(
     request: &EtcdRestore,
     mut status: EtcdRestoreStatus,
@@ -133,7 +131,6 @@ async fn report(
     Ok(())
 }
 
-/// Says when a failed reconcile is repeated.
 #[allow(clippy::needless_pass_by_value, reason = "the controller hands over these")]
 pub fn on_error(request: Arc<GuardedRestore>, error: &Error, ctx: Arc<Context>) -> Action {
     ctx.metrics.failed(error.reason());

@@ -62,7 +62,7 @@ pub fn next(
     match (&status.selected, status.phase) {
         (Some(_), _) => {
             let message = format!(
-                "the restore is accepted, and begins as soon as the cluster can take it (cluster status: {})",
+                "the restore is accepted, and begins within seconds unless the cluster is busy (now: {})",
                 message_of(cluster)
             );
             (RestoreStep::Begin, with_phase(status, Phase::Pending, message))
@@ -74,7 +74,6 @@ pub fn next(
     }
 }
 
-/// The status with another phase and message.
 pub fn with_phase(
     mut status: EtcdRestoreStatus,
     phase: Phase,
@@ -84,7 +83,6 @@ pub fn with_phase(
     status
 }
 
-/// The status of a restore that fails before it has begun.
 pub fn refused(status: EtcdRestoreStatus, why: &str) -> EtcdRestoreStatus {
     with_phase(status, Phase::Failed, format!("nothing was changed: {why}"))
 }

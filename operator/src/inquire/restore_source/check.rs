@@ -54,8 +54,8 @@ impl From<SidecarError> for CheckError {
             }
             SidecarError::Refused { reason, message, .. } if reason == "MovedLocks" => {
                 Self::Refused(format!(
-                    "{message}; in another EtcdRestore, set skipLeased: true to leave out all keys with leases, or \
-                     false to restore them (--skip-leased or --skip-leased=false in `kubectl etcd restore`)"
+                    "{message}; retry with skipLeased: true (--skip-leased) to leave out all keys with leases, or false \
+                     (--skip-leased=false) to restore them"
                 ))
             }
             SidecarError::Refused { status, reason, message }
@@ -80,7 +80,6 @@ impl From<SelectionError> for CheckError {
     fn from(error: SelectionError) -> Self {
         match error {
             SelectionError::Failed(error) => error.into(),
-            // `own_fields` rewrites `spec.restore.x` in a message to the request's field `spec.x`.
             SelectionError::Refused(why) => Self::Refused(in_place::own_fields(&why)),
         }
     }
@@ -116,7 +115,6 @@ pub async fn check(
     // `InPlace` leaves it to the check below to accept or refuse data that ends before the target.
     let selected = selection::select(&server, &query, Purpose::InPlace).await?;
     let stored = &selected.backup;
-    // The target as the sidecar's URLs spell it: a backup ID, a revision, a time or `latest`.
     let moment = selection::moment(&query);
     let uid = &stored.cluster_uid;
     // During an upgrade, `current_version` is still the old version. `ctx.cluster.version`, the version of new members,
@@ -169,7 +167,6 @@ pub async fn check(
     } else {
         cluster_backups.iter().map(|backup| backup.revision).fold(revision, i64::max)
     };
-    // Unlike `pins::pin`, `pinned` only converts the reference to the type that the status uses.
     let (backup, skip_leased) = (pinned(&backup), skip_leased == Some(true));
     Ok(SelectedData { backup, revision, message, highest_revision, external, skip_leased })
 }

@@ -2,7 +2,6 @@
 
 use api::decisions::rebuild::ClientSettings;
 use api::names::annotations::{ACCEPT_REVISION, ALLOW_PLAIN_CLIENTS};
-use api::names::condition::reason;
 use api::resources::Cluster;
 use api::resources::status::{Choice, Question, TlsMode};
 use api::sidecar_protocol::Selected;
@@ -17,7 +16,6 @@ use crate::spec::restore::{BackupQuery, BackupTarget};
 
 /// Why the new cluster does not start yet.
 pub(super) struct Wait {
-    /// The message for the status.
     pub message: String,
     /// Set if an annotation ends the wait.
     pub question: Option<Question>,
@@ -31,8 +29,8 @@ impl Wait {
         remedy: &str,
         choices: Vec<Choice>,
     ) -> Self {
-        let message = format!("{problem}: {remedy} {}", question::command(cluster));
-        Self { message, question: Some(question::question(reason::WAITING, problem, choices)) }
+        let message = format!("{problem}; {remedy} {}", question::command(cluster));
+        Self { message, question: Some(question::question(problem, choices)) }
     }
 }
 
@@ -107,7 +105,6 @@ pub(super) fn how_to_add_tls(cluster: &Cluster) -> &'static str {
     }
 }
 
-/// The choice to serve the restored data without TLS.
 pub(super) fn plain_clients(cluster: &Cluster) -> Choice {
     question::choice(
         ALLOW_PLAIN_CLIENTS,

@@ -35,7 +35,6 @@ pub(super) fn findings_for_survey(cluster: &Cluster, survey: &Survey) -> Vec<Fin
     compare(&cluster.name_any(), &source::with_source(cluster).effective_spec(), &backup)
 }
 
-/// Returns the differences that the user should know of, although the restore goes ahead.
 pub(super) fn warnings(cluster: &Cluster, selected: &Selected, intent: Intent) -> Vec<String> {
     let is_warning = |finding: &&Finding| match finding {
         // Data that was served only over TLS would be served without it.
@@ -58,7 +57,6 @@ pub(super) fn warnings(cluster: &Cluster, selected: &Selected, intent: Intent) -
     findings.iter().filter(is_warning).map(ToString::to_string).collect()
 }
 
-/// The message of a restore, followed by its warnings.
 pub(super) fn with_warnings(message: String, warnings: &[String]) -> String {
     warnings.iter().fold(message, |message, warning| message + "; warning: " + warning)
 }

@@ -76,20 +76,17 @@ async fn select_and_pin(
     let older_backup_id = selected.previous;
     pin.pinned(&backup.id, older_backup_id, clock::now());
     let details = SelectedBackup {
-        // If the backup was taken of a running etcd for `spec.adopt`, the message names that etcd instead.
         message: copy::message(current, &backup).unwrap_or(message),
         // The highest revision in any backup under the source cluster's name, not only in the selected one. The
         // restored cluster continues `REVISION_JUMP` above it, unless the spec keeps the revisions. That margin covers
         // later revisions that clients have seen, including those in change logs.
         highest: selected.highest_revision,
-        // A hash of the request, by which later reconciles notice a changed spec.
         asked: restore::asked(&current.cluster, &ctx.memory.defaults),
         revision: last_revision,
     };
     Ok((backup, details))
 }
 
-/// Returns the spec's query, and the restore server that answers it.
 async fn connect(
     current: &ClusterState,
     ctx: &BackupContext<'_>,
@@ -128,14 +125,12 @@ async fn select_first_data(
         warnings = differences::warnings(cluster, &selected, Intent::Restore);
         warnings.extend(selection::warning(&selected));
     }
-    // The revision at which the restore stops. With `None` it applies the whole change log.
     let last_revision = selection::last_revision(&query, &selected);
     let message = differences::with_warnings(message, &warnings);
     check.warnings = warnings;
     Ok((query, DataToRestore { selected, last_revision, message }))
 }
 
-/// Returns the message for a repeat whose data is no longer available.
 fn origin_problem(origin: &LastRestoreStatus, why: &str) -> String {
     let PinnedBackup { id, location, .. } = &origin.backup;
     format!(

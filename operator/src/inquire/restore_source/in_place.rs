@@ -20,7 +20,6 @@ use crate::spec::restore::BackupQuery;
 pub(super) fn cached_backup(ctx: &BackupContext<'_>, name: &str) -> Option<Backup> {
     let cached =
         ctx.caches.backups.get(&ObjectRef::new(name).within(&ctx.cluster.name.namespace))?;
-    // The cache wraps the result of parsing each object.
     cached.0.clone().ok()
 }
 
@@ -31,9 +30,7 @@ pub fn query(
     ctx: &BackupContext<'_>,
 ) -> Result<BackupQuery, String> {
     let backup_object = request.spec.backup.as_ref().and_then(|name| cached_backup(ctx, name));
-    // `in_place::query` looks up only the `Backup` object that the request names.
-    let find_backup = |_name: &str| backup_object.as_ref();
-    in_place::query(cluster, request, &ctx.memory.defaults, find_backup)
+    in_place::query(cluster, request, &ctx.memory.defaults, |_| backup_object.as_ref())
 }
 
 /// Returns the query of the cluster's request if its data is external and the restore server must run for it now.
@@ -44,9 +41,7 @@ pub(super) fn query_for_restore_server(
 ) -> Option<BackupQuery> {
     let cluster = &current.cluster;
     let request = current.restore_request.as_deref()?;
-    // `kind` describes the cluster's present restore, or the one that it would begin now.
     let reads_external_data = kind.server() == Server::ForRequest;
-    // `row` is the request's entry in `status.inPlaceRestores`.
     let is_needed = match in_place::row(cluster, request) {
         // The restore is not in the status yet. A request is open once its controller has accepted it for this cluster
         // and until it has finished. It then needs the server for its check.
@@ -62,12 +57,10 @@ pub(super) fn query_for_restore_server(
     in_place::is_external(cluster, request, &query).then_some(query)
 }
 
-/// Returns the details of the data that was selected before the restore began.
 pub(super) fn recorded_selection(recorded: &InPlaceRestoreStatus) -> SelectedBackup {
     let data = &recorded.selected;
     SelectedBackup {
         message: data.message.clone(),
-        // The highest revision in the backups of the source.
         highest: data.highest_revision,
         // `asked` is a hash that detects changes of `spec.restore`. A restore in place does not use that field.
         asked: None,
@@ -99,7 +92,6 @@ pub(super) fn repeat(
 /// The planner shows this message only if it finds no later backup. Returns [`RestoreSource::None`] if there is
 /// nothing to explain.
 pub(super) fn explain_excluded_backups(current: &ClusterState) -> RestoreSource {
-    // `is_all_lost` means that the quorum is lost, and that no member which the operator added may still hold data.
     match in_place::last_succeeded(&current.cluster) {
         Some(last) if is_all_lost(&current.observed) => RestoreSource::Missing(format!(
             "backups from before EtcdRestore {} are not used, because they have the changes that it undid",

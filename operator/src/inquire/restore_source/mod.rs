@@ -65,7 +65,6 @@ pub async fn find(
         RestoreKind::Requested | RestoreKind::Copy => {
             Box::pin(for_new_cluster(current, ctx, can_be_copied, pin, check)).await
         }
-        // The origin is the restore that is repeated. `Requested` stands for `spec.restore`.
         RestoreKind::Repeat(Origin::Requested(_)) if is_recorded => {
             (renew_pin(current, ctx, pin).await, None)
         }

@@ -26,7 +26,6 @@ pub(super) fn spec_asks_for_other_data(cluster: &Cluster, defaults: &BackupDefau
     let recorded = cluster.status.as_ref().and_then(|status| status.restore.as_ref());
     // `Manual` is the restore of a new cluster. A recovery does not follow changes of the spec.
     let recorded = recorded.filter(|restore| restore.cause == RestoreCause::Manual);
-    // `asked` is a hash of the settings that select the data. `restore::asked` returns `None` if the spec has none.
     let Some(recorded_hash) = recorded.and_then(|restore| restore.asked.as_ref()) else {
         return false;
     };
@@ -45,7 +44,6 @@ pub(super) fn spec_asks_for_other_data(cluster: &Cluster, defaults: &BackupDefau
 pub(super) async fn has_lost_copy(current: &ClusterState, ctx: &BackupContext<'_>) -> bool {
     let stage = current.observed.record.restore.as_ref().map(|restore| &restore.stage);
     let Some(planner::RestoreStage::Restoring { backup, .. }) = stage else { return false };
-    // The query describes the backup to restore. Its field `copied` is the running etcd, if one is copied.
     let Ok(query) = query(current, ctx) else { return false };
     if query.copied.is_none() {
         return false;

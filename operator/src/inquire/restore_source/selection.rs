@@ -16,8 +16,8 @@ use crate::error::SidecarError;
 use crate::inquire::restore_source::no_data::NoData;
 use crate::sidecar::client::SidecarClient;
 use crate::spec::restore::{BackupQuery, BackupTarget};
+use crate::spec::store_url;
 
-/// Why nothing was selected.
 #[derive(Debug)]
 pub enum SelectionError {
     /// The call to the sidecar has failed, so it is unknown what the store holds.
@@ -27,14 +27,11 @@ pub enum SelectionError {
 }
 
 impl SelectionError {
-    /// Decides whether this needs the user, or may succeed later.
     pub(super) fn into_no_data(self, ctx: &BackupContext<'_>) -> NoData {
         match self {
-            // The store does not have the requested data in a usable form.
             Self::Refused(why) => NoData::NeedsUser(why),
             // The server has answered with an HTTP error, for example because the store is unreachable.
             Self::Failed(SidecarError::Refused { message, .. }) => NoData::Waiting(message),
-            // There was no usable answer. `problem` looks for the cause in the server's pod.
             Self::Failed(error) => {
                 NoData::Waiting(RestoreServer { backups: ctx }.problem(&error.to_string()))
             }
@@ -42,13 +39,9 @@ impl SelectionError {
     }
 }
 
-/// A selection, with what the status records about it.
 pub struct DataToRestore {
-    /// The sidecar's answer.
     pub selected: Selected,
-    /// See [`last_revision`].
     pub last_revision: Option<i64>,
-    /// Describes the data to the user.
     pub message: String,
 }
 
@@ -106,15 +99,11 @@ fn unusable_message(source: &str, backup: &StoredBackup, previous: Option<&str>)
         return format!("{selected} may be intact, but cannot be read: {why}");
     }
     let advice = previous.map_or_else(String::new, |previous| {
-        format!(
-            "; the operator does not fall back to an older one; to use the one before it, {previous}, set that in \
-             spec.restore"
-        )
+        format!("; to use the one before it, {previous}, set that in spec.restore")
     });
     format!("{selected} is damaged: {why}{advice}")
 }
 
-/// Tells the user how to choose among several clusters that have had the same name.
 fn how_to_choose(query: &BackupQuery) -> String {
     let store = query.claim.as_ref().map_or_else(
         || "and the store under s3, gcs or azure".to_owned(),
@@ -163,7 +152,6 @@ pub fn warning(selected: &Selected) -> Option<String> {
     ))
 }
 
-/// Describes the selected data, and names the UID of the cluster that it comes from.
 pub fn message_with_source(query: &BackupQuery, selected: &Selected) -> String {
     let uid = &selected.backup.cluster_uid;
     format!("{}; from the cluster with UID {uid}", describe_data(query, selected))
@@ -176,7 +164,6 @@ fn describe_data(query: &BackupQuery, selected: &Selected) -> String {
     }
 }
 
-/// Describes a restore that ends at `point`, and how far that is from the target.
 fn describe_point(query: &BackupQuery, point: &RestorePoint) -> String {
     // `point.time` is a time at which `point.revision` was etcd's last revision, if the sidecar has reported one.
     let distance = match (query.target, point.time) {
@@ -227,7 +214,7 @@ fn describe_source(query: &BackupQuery) -> String {
     }
     let store = match &query.claim {
         Some(claim) => format!("the volume of PersistentVolumeClaim {claim}"),
-        None => query.place.store.clone(),
+        None => store_url::readable(&query.place.store),
     };
     format!("{cluster} in {store}")
 }

@@ -17,19 +17,13 @@ use crate::sidecar::client::SidecarClient;
 use crate::spec::restore::BackupQuery;
 use crate::spec::source;
 
-/// What has to become of the restore server.
 pub enum Wanted {
-    /// It must serve this query.
     Serving(Box<BackupQuery>),
-    /// It stays as it is.
     Unchanged,
-    /// It is not needed.
     Gone,
 }
 
-/// Whether the cluster needs the restore server now.
 pub async fn wanted(current: &ClusterState, ctx: &BackupContext<'_>) -> Result<Wanted, Error> {
-    // `kind` describes the restore that is under way, or else the one that the cluster would begin now.
     let kind = RestoreKind::of(current);
     // An `EtcdRestore` gives a query only while it needs data from its own `spec.location` or of another cluster UID.
     let query = if let Some(query) = in_place::query_for_restore_server(current, kind, ctx) {
@@ -37,8 +31,6 @@ pub async fn wanted(current: &ClusterState, ctx: &BackupContext<'_>) -> Result<W
     } else if is_named_in_spec(current, kind) {
         // The selection of the backup meets the same error, and reports it in the status.
         let Ok(query) = query(current, ctx) else { return Ok(Wanted::Unchanged) };
-        // In a search, this drops a missing key Secret from the query, and replaces a missing backup volume by
-        // the second store, so that the server's pod can start.
         Box::pin(without_missing_parts(query, current, ctx)).await?
     } else {
         // The user may have removed `spec.restore` or the `EtcdRestore` in the middle of a restore. The running
@@ -65,8 +57,6 @@ fn is_named_in_spec(current: &ClusterState, kind: RestoreKind<'_>) -> bool {
         RestoreKind::Requested | RestoreKind::Repeat(Origin::Requested(_)) => {
             source::is_store(&current.cluster)
         }
-        // These get their data from an `EtcdRestore`, or from the cluster's own backups. `GivenUp` returns to the data
-        // from before an abandoned restore in place, and `Waking` ends a hibernation.
         RestoreKind::InPlace(_)
         | RestoreKind::GivenUp(_)
         | RestoreKind::Waking
@@ -83,7 +73,6 @@ pub(super) async fn client_for(
 ) -> Result<Arc<SidecarClient>, String> {
     let server = RestoreServer { backups: ctx };
     if !server.serves(query) {
-        // `problem` explains the wait from the state of the server's pod, or else with this text.
         return Err(server.problem("it starts"));
     }
     client(ctx).await

@@ -29,13 +29,9 @@ pub(super) fn query(
     }
     let backup_name = cluster.spec.restore.as_ref().and_then(|restore| restore.backup.as_ref());
     let backup_object = backup_name.and_then(|name| in_place::cached_backup(ctx, name));
-    // `restore::read` looks up only the `Backup` object that the spec names.
-    let find_backup = |_name: &str| backup_object.as_ref();
-    // `defaults` has the operator's flags about backups, such as the bucket for a spec with `s3: {}`.
-    let query = restore::read(&cluster, &ctx.memory.defaults, find_backup)?;
+    let query = restore::read(&cluster, &ctx.memory.defaults, |_| backup_object.as_ref())?;
     // A target time in the future is usually a local time that was written as UTC.
     restore::refuse_future(&current.cluster, query.target, clock::now())?;
-    // In a search, the annotation `restore-from` may narrow the query to one cluster or backup.
     Ok(with_user_choice(query, &current.cluster))
 }
 
@@ -52,14 +48,12 @@ pub(super) async fn without_missing_parts(
     if source::search(&current.cluster).is_none() {
         return Ok(query);
     }
-    // `copy_alone` returns a place whose only store is the copy.
     if lacks_volume(&query, ctx).await?
         && let Some(copy) = query.place.copy_alone()
     {
         query.place = copy;
         query.claim = None;
     }
-    // A key that exists is also marked as not generated, so that the operator never creates its Secret.
     query.place.key = existing_key(query.place.key.take(), ctx).await?;
     Ok(query)
 }
@@ -82,7 +76,6 @@ async fn existing_key(
     Ok(secret_exists(&name, ctx).await?.then_some(KeySecret { name, is_generated: false }))
 }
 
-/// Whether the Secret exists in the cluster's namespace, and is not being deleted.
 pub(super) async fn secret_exists(secret: &str, ctx: &BackupContext<'_>) -> Result<bool, Error> {
     let found = SecretStore::new(ctx.client, ctx.cluster).get(secret).await?;
     Ok(found.is_some_and(|secret| secret.metadata.deletion_timestamp.is_none()))

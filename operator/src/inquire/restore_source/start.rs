@@ -11,8 +11,9 @@ mod running_source;
 mod tests;
 
 use api::decisions::rebuild::{Finding, NeededSecret};
-use api::names::condition::{DEGRADED, reason};
+use api::names::reason::Reason;
 use api::resources::Cluster;
+use api::resources::status::Problem;
 use api::sidecar_protocol::survey::Survey;
 use api::sidecar_protocol::{Selected, Selection};
 use jiff::SignedDuration;
@@ -32,14 +33,13 @@ use crate::k8s::events::ClusterEvent;
 use crate::observe::backups::start::StartCheck;
 use crate::observe::earlier_cluster::EarlierCluster;
 use crate::observe::state::ClusterState;
-use crate::spec::SpecProblem;
 use crate::spec::restore::BackupQuery;
 use crate::spec::source::{self, Search};
+use crate::spec::store_url;
 
 /// A first installation asks nothing, so the restore server gets this long to start.
 const SERVER_START: SignedDuration = SignedDuration::from_mins(1);
 
-/// What the stores have said.
 enum Answer {
     /// There is no store that could hold data, or the user has declined whatever they hold.
     NotNeeded,
@@ -103,11 +103,9 @@ pub(super) async fn select(
         Answer::Pending(why) => failure = Some(NoData::Waiting(why)),
         Answer::Failed(why) => failure = Some(why),
     }
-    // The record in the status remembers whether an earlier cluster of this name was seen writing to the store.
     let old_record = source::record(cluster);
     let mut record =
         running_source::track_running_source(old_record.clone(), &survey, clock::now());
-    // What a restore of the selected backup needs or changes, such as a Secret or another etcd version.
     let findings = differences::findings_for_survey(cluster, &survey);
     let has_key = query.as_ref().is_some_and(|query| query.place.key.is_some());
     let facts = StartFacts {
@@ -137,13 +135,8 @@ pub(super) async fn select(
             Err(NoData::Waiting("recording the etcd version of the backup".into()))
         }
         StartDecision::AwaitSecrets(why) => {
-            check.problem = Some(SpecProblem {
-                condition: DEGRADED,
-                reason: reason::SECRET_MISSING,
-                message: why.clone(),
-                // Reconciling goes on, so that the Secrets are noticed when they arrive.
-                blocks: false,
-            });
+            // Reconciling goes on, so that the Secrets are noticed when they arrive.
+            check.problem = Some(Problem::new(Reason::SecretMissing, &why));
             Err(NoData::Waiting(why))
         }
         StartDecision::AwaitStore(why) => {
@@ -159,20 +152,17 @@ pub(super) async fn select(
         StartDecision::StartWithout(note) => {
             // The decision holds only for this generation, because a changed spec may name other stores.
             record.empty_generation = cluster.metadata.generation;
-            let reason = "StartingEmpty";
-            check.event = note.map(|note| ClusterEvent { warning: false, reason, note, pod: None });
+            check.event = note.map(|note| ClusterEvent::normal("StartingEmpty", note));
             Err(NoData::Waiting("recording that no earlier data of this name is used".into()))
         }
     };
     if selected.is_err() {
         record.found_backup = found_backup(&survey).filter(|_| record.empty_generation.is_none());
     }
-    // `None` leaves the record in the status as it is.
     check.record = (record != old_record).then_some(record);
     selected
 }
 
-/// The pods and volumes that an earlier Cluster of this name has left in Kubernetes.
 fn left_behind(cluster: &Cluster, ctx: &BackupContext<'_>) -> Option<LeftBehind> {
     let earlier = EarlierCluster::find(ctx.caches, cluster)?;
     Some(LeftBehind {
@@ -191,7 +181,6 @@ fn found_backup(survey: &Survey) -> Option<String> {
     Some(selected.backup.id.clone())
 }
 
-/// Returns the Secrets that the backup needs according to `findings`, and that do not exist.
 async fn missing_secrets<'a>(
     findings: &'a [Finding],
     has_key: bool,
@@ -221,6 +210,8 @@ async fn missing_secrets<'a>(
 fn store_names(query: &BackupQuery) -> Vec<String> {
     // For a volume, `place.store` is only the path at which it is mounted, so name the PVC.
     let claim = query.claim.as_ref().map(|claim| format!("PersistentVolumeClaim {claim}"));
-    let first = claim.unwrap_or_else(|| query.place.store.clone());
-    std::iter::once(first).chain(query.place.copy.as_ref().map(|copy| copy.store.clone())).collect()
+    let first = claim.unwrap_or_else(|| store_url::readable(&query.place.store));
+    std::iter::once(first)
+        .chain(query.place.copy.as_ref().map(|copy| store_url::readable(&copy.store)))
+        .collect()
 }

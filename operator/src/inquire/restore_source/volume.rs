@@ -13,7 +13,6 @@ use crate::error::Error;
 use crate::k8s::with_timeout;
 use crate::spec::restore::BackupQuery;
 
-/// Whether the backups are on a volume whose PVC does not exist.
 pub(super) async fn lacks_volume(
     query: &BackupQuery,
     ctx: &BackupContext<'_>,
@@ -63,7 +62,6 @@ pub(super) async fn missing_volume_problem(
 /// may lack the latest changes, so the operator switches to it on its own only for the latest data of the
 /// cluster's own name.
 pub(super) fn how_to_use_copy(query: &BackupQuery) -> Option<String> {
-    // `place` is the store with the backups to restore, and `policy` has its backup settings.
     let copy = query.place.policy.copy.clone()?;
     let location = RestoreLocation {
         cluster_name: query.cluster.clone(),

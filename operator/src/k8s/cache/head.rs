@@ -11,15 +11,11 @@ use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A kind of object that can be cached.
 pub trait Cached: Resource<DynamicType = ()> + Clone + DeserializeOwned + 'static {
-    /// Whether the last states of deleted objects are remembered.
     const REMEMBERS_DELETED: bool = false;
 
-    /// `None` for a malformed object.
     fn to_json(&self) -> Option<Vec<u8>>;
 
-    /// The cluster that the spec names.
     fn named_cluster(&self) -> Option<&str> {
         None
     }
@@ -33,19 +29,13 @@ pub trait Cached: Resource<DynamicType = ()> + Clone + DeserializeOwned + 'stati
 /// What objects are selected by.
 #[derive(Debug)]
 pub struct Head {
-    /// The object's UID.
     pub uid: Box<str>,
     /// The clusters that it names: by its label, as its owner, or in its spec.
     clusters: Box<[Box<str>]>,
-    /// The label with the cluster's UID.
     pub cluster_uid: Option<Box<str>>,
-    /// The label with the component.
     component: Option<Box<str>>,
-    /// The node of a pod.
     pub node: Option<Box<str>>,
-    /// Whether it is being deleted.
     pub is_deleted: bool,
-    /// Whether it has an owner.
     pub is_owned: bool,
     /// Whether it has the label [`labels::INSTANCE`].
     pub has_instance: bool,
@@ -75,17 +65,14 @@ impl Head {
         self.clusters.iter().map(AsRef::as_ref)
     }
 
-    /// Whether it belongs to a cluster of this name.
     pub fn is_of(&self, cluster: &str) -> bool {
         self.clusters().any(|name| name == cluster)
     }
 
-    /// Whether it is labelled with this UID of a cluster.
     pub fn is_of_uid(&self, uid: &str) -> bool {
         self.cluster_uid.as_deref() == Some(uid)
     }
 
-    /// Whether it is labelled as this component.
     pub fn is_component(&self, component: &str) -> bool {
         self.component.as_deref() == Some(component)
     }

@@ -1,20 +1,19 @@
 //! The questions of a Cluster that takes over a running etcd. Pure.
 
 use api::names::annotations::{CLIENTS_MOVED, COPY_WITHOUT_FREEZE, FREEZE_SOURCE};
-use api::names::condition::{DEGRADED, reason};
 use api::names::objects;
-use api::resources::status::Question;
+use api::names::reason::Reason;
+use api::resources::Cluster;
+use api::resources::status::{Problem, Question};
 use planner::OldMembers;
 
-use api::resources::Cluster;
-
 use crate::observe::state::ClusterState;
+use crate::spec::Effective;
 use crate::spec::migration::is_freeze_undecided;
 use crate::spec::question::{blocking, choice, question};
-use crate::spec::{Effective, SpecProblem};
 
 /// Asks whether to freeze the source of a copy. Nothing is created until the answer.
-pub fn freeze(current: &ClusterState, cluster: &Effective) -> Option<(SpecProblem, Question)> {
+pub fn freeze(current: &ClusterState, cluster: &Effective) -> Option<Problem> {
     if !is_freeze_undecided(&current.cluster) || current.observed.has_served() {
         return None;
     }
@@ -34,7 +33,7 @@ pub fn freeze(current: &ClusterState, cluster: &Effective) -> Option<(SpecProble
         ),
     ];
     let problem = "spec.adopt.freeze is not set, and a copy lacks later writes unless the running etcd is frozen";
-    Some(blocking(&current.cluster, reason::APPROVAL_REQUIRED, problem.into(), choices))
+    Some(blocking(&current.cluster, Reason::FreezeUndecided, problem.into(), choices))
 }
 
 /// Asks whether the clients have moved, once all new members vote.
@@ -55,12 +54,12 @@ pub fn removal(current: &ClusterState, cluster: &Effective) -> Option<Question> 
             "the old members are removed".into(),
             gives_up.into(),
         );
-        question(reason::CREATING, problem, vec![moved])
+        question(problem, vec![moved])
     })
 }
 
 /// Blocks a Cluster whose copy has failed. Another try would stop the writes of the running etcd again.
-pub fn timed_out(cluster: &Cluster) -> Option<SpecProblem> {
+pub fn timed_out(cluster: &Cluster) -> Option<Problem> {
     let adoption = cluster.status.as_ref()?.adoption.as_ref().filter(|it| it.timed_out)?;
     let source = match adoption.frozen {
         Some(_) => {
@@ -72,10 +71,5 @@ pub fn timed_out(cluster: &Cluster) -> Option<SpecProblem> {
         "the copy was not serving within spec.adopt.freezeTimeout, and {source} delete this Cluster, and create it \
          without freeze to see what it is waiting for"
     );
-    Some(SpecProblem {
-        condition: DEGRADED,
-        reason: reason::FREEZE_TIMED_OUT,
-        message,
-        blocks: true,
-    })
+    Some(Problem::new(Reason::FreezeTimedOut, message).blocking(true))
 }

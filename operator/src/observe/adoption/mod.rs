@@ -58,11 +58,9 @@ async fn to_copy(
 ) -> Result<RunningCluster, Obstacle> {
     // By its ID, since a Cluster in another Kubernetes may have the name of one in this.
     let owner = owner(&source.list, cluster, caches);
-    source
-        .list
-        .members
-        .iter()
-        .try_for_each(|it| owned(it, &|name| owner.as_ref() == Some(name)))?;
+    for member in &source.list.members {
+        owned(member, &|name| owner.as_ref() == Some(name))?;
+    }
     source.fits(&current.cluster, cluster)?;
     has_room(source.size, cluster)?;
     // These checks make calls, and a failed one must not hold up a copy that has begun.

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use api::names::condition::{self, reason};
+use api::names::reason::Reason;
 use api::resources::spec::{AdoptMode, AdoptPolicy};
+use api::resources::status::Problem;
 use etcd::{MemberList, MemberStatus};
 use jiff::{SignedDuration, Timestamp};
 use kube::Client;
@@ -15,7 +16,6 @@ use crate::observe::etcd::member_answer::OldMemberAnswer;
 use crate::observe::old_cluster::copy_source::{CopyAccess, renewed};
 use crate::observe::old_cluster::old_members::{ask_all, without_slash};
 use crate::observe::state::ClusterState;
-use crate::spec::SpecProblem;
 use crate::spec::migration::freezes;
 
 /// The endpoints are usually dead, and asking them can take seconds, so not every reconcile does.
@@ -37,7 +37,7 @@ impl OldEtcd {
         client: &Client,
         current: &ClusterState,
         now: Timestamp,
-    ) -> Option<SpecProblem> {
+    ) -> Option<Problem> {
         let policy = current.cluster.spec.adoption().filter(|_| current.observed.has_served());
         let Some(policy) =
             policy.filter(|it| it.mode == AdoptMode::Join || freezes(&current.cluster))
@@ -59,8 +59,7 @@ impl OldEtcd {
             "another etcd accepts writes at {urls} (spec.adopt.endpoints), and they do not reach this cluster: point \
              its clients to this cluster, save the keys that they wrote there, and stop that etcd"
         );
-        let (condition, reason) = (condition::DEGRADED, reason::OLD_ETCD_SERVES);
-        Some(SpecProblem { condition, reason, message, blocks: false })
+        Some(Problem::new(Reason::OldEtcdServes, message))
     }
 
     async fn ask(

@@ -17,7 +17,6 @@ use crate::observe::state::ClusterState;
 use crate::spec::Effective;
 use crate::spec::tls::CertificateRole;
 
-/// Time for a connection to the peer port of a member.
 const CONNECT: Duration = Duration::from_secs(2);
 
 /// Checks that new members can talk to these, and have room for their data.

@@ -3,9 +3,9 @@
 //! A chart that is only rendered, as by Argo CD, cannot look for them. The `StatefulSet` itself may already be pruned.
 
 use api::names::annotations::{REPLACES_STATEFULSET, START_EMPTY};
-use api::names::condition::reason;
 use api::names::labels;
-use api::resources::status::Question;
+use api::names::reason::Reason;
+use api::resources::status::Problem;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
@@ -14,9 +14,9 @@ use crate::error::Error;
 use crate::k8s::objects::Namespaced;
 use crate::k8s::with_timeout;
 use crate::observe::state::ClusterState;
+use crate::spec::Effective;
 use crate::spec::confirmation::is_confirmed;
 use crate::spec::question::{blocking, choice};
-use crate::spec::{Effective, SpecProblem};
 
 /// Objects in one answer of the API server.
 const PAGE: u32 = 200;
@@ -26,7 +26,7 @@ pub async fn problem(
     client: &Client,
     current: &ClusterState,
     cluster: &Effective,
-) -> Result<Option<(SpecProblem, Question)>, Error> {
+) -> Result<Option<Problem>, Error> {
     let has_source = cluster.desired.from_backup || cluster.desired.adopts.is_some();
     let has_begun = current.observed.has_served() || !current.pods.is_empty();
     if has_source || has_begun || is_confirmed(&current.cluster, START_EMPTY) {
@@ -39,7 +39,7 @@ pub async fn problem(
         );
         let gives_up = "the data of that StatefulSet, and any backups of an earlier cluster of this name";
         let empty = choice(START_EMPTY, cluster.uid.clone(), "the cluster starts without data".into(), gives_up.into());
-        blocking(&current.cluster, reason::NAME_CLASH, problem, vec![empty])
+        blocking(&current.cluster, Reason::NameClash, problem, vec![empty])
     }))
 }
 

@@ -12,7 +12,6 @@ use crate::observe::state::ClusterState;
 
 const OR_COPY: &str = "or use spec.adopt.mode: Copy";
 
-/// The tokens that new members issue.
 enum NewTokens {
     Simple,
     /// The key is unknown if `spec.pod.etcdEnv` configures them.

@@ -178,7 +178,6 @@ pub fn reference(stored: &StoredBackup) -> BackupRef {
     }
 }
 
-/// Converts the sidecar's state of an order to the planner's.
 pub fn order_state(request: &BackupRequest) -> OrderState {
     let message = request.message.clone();
     match (request.state, &request.backup) {

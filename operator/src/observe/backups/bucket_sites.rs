@@ -38,8 +38,8 @@ impl BucketSites {
         status: &ClusterStatus,
         now: Timestamp,
     ) -> Option<Sites> {
-        let addresses = Address::of_stores(cluster.spec.backup.as_ref()?);
         let namespace = cluster.metadata.namespace.as_deref()?;
+        let addresses = Address::of_stores(cluster.spec.backup.as_ref()?, namespace);
         let in_use = [why_restore_is_unproven(status).is_none(), is_copied(status)];
         self.0.take_if(|last| last.addresses != addresses);
         let is_old = |last: &Lookup| {
@@ -61,22 +61,26 @@ async fn site(
     namespace: &str,
     address: Option<&Address>,
 ) -> Result<Option<Site>, Error> {
-    let params = match address {
+    let selectors = match address {
         None => return Ok(None),
         Some(Address::Known(site)) => return Ok(Some(*site)),
-        Some(Address::MaybeService(fields)) => ListParams::default().fields(fields).limit(1),
+        Some(Address::MaybeService(selectors)) => selectors,
     };
-    // The operator's role may cover only one namespace, and an older Kubernetes cannot select by IP address.
-    for (services, if_missing) in [
-        (Api::<Service>::all(client.clone()), Site::Outside),
-        (Api::namespaced(client.clone(), namespace), Site::Unknown),
-    ] {
-        match Box::pin(with_timeout("looking for a bucket's Service", services.list(&params))).await
-        {
-            Ok(found) if found.items.is_empty() => return Ok(Some(if_missing)),
-            Ok(_) => return Ok(Some(Site::Inside)),
-            Err(error) if is_refused(&error) => {}
-            Err(error) => return Err(error),
+    // Without a selector, a Service may lead anywhere.
+    let leads_to_pods = |it: &Service| {
+        it.spec.as_ref().and_then(|it| it.selector.as_ref()).is_some_and(|it| !it.is_empty())
+    };
+    for params in selectors.iter().map(|fields| ListParams::default().fields(fields)) {
+        // The operator's role may cover only one namespace, and an older Kubernetes cannot select by IP address.
+        for services in [Api::all(client.clone()), Api::namespaced(client.clone(), namespace)] {
+            match Box::pin(with_timeout("looking for a bucket's Service", services.list(&params)))
+                .await
+            {
+                Ok(found) if found.iter().any(leads_to_pods) => return Ok(Some(Site::Inside)),
+                Ok(_) => break,
+                Err(error) if is_refused(&error) => {}
+                Err(error) => return Err(error),
+            }
         }
     }
     Ok(Some(Site::Unknown))
@@ -92,7 +96,7 @@ mod tests {
     use crate::observe::state::fixture::state;
 
     #[tokio::test]
-    async fn a_bucket_is_outside_only_if_no_namespace_has_its_service() {
+    async fn a_bucket_is_inside_only_if_a_service_with_a_selector_leads_to_it() {
         let backup =
             json!({"storageType": "S3", "s3": {"bucket": "b", "endpoint": "http://minio.shop"}});
         let spec = json!({"size": 1, "backup": backup});
@@ -105,15 +109,18 @@ mod tests {
                 .await
                 .and_then(|[first, _]| first)
         };
-        let mut sites = BucketSites::default();
-        assert_eq!(first(&mut sites, 0).await, Some(Site::Outside));
-
         server.refuse("GET /api/v1/services", StatusCode::FORBIDDEN, "no right");
-        assert_eq!(first(&mut sites, 0).await, Some(Site::Outside), "it is cached");
+        let mut sites = BucketSites::default();
+        assert_eq!(first(&mut sites, 0).await, Some(Site::Unknown));
+
+        let mut service =
+            json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "minio"}});
+        server.put("/api/v1/namespaces/shop/services/minio", service.clone());
         assert_eq!(first(&mut sites, 1).await, Some(Site::Unknown));
 
-        let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "minio"}});
+        service["spec"] = json!({"selector": {"app": "minio"}});
         server.put("/api/v1/namespaces/shop/services/minio", service);
+        assert_eq!(first(&mut sites, 1).await, Some(Site::Unknown), "it is cached");
         assert_eq!(first(&mut sites, 2).await, Some(Site::Inside));
 
         server.refuse("GET /api/v1/services", StatusCode::INTERNAL_SERVER_ERROR, "down");

@@ -4,7 +4,7 @@
 
 use std::cmp::Reverse;
 
-use api::names::{annotations::RECOVER_FROM, condition::reason};
+use api::names::annotations::RECOVER_FROM;
 use api::resources::status::{Choice, Question};
 use kube::ResourceExt;
 use planner::{Archive, BackupRef, OrderState};
@@ -56,16 +56,13 @@ pub fn narrow(
             return Ok(archive);
         }
         let choices = offered.iter().map(|backup| recover_from(backup, &offered)).collect();
-        return Err(question::question(reason::QUORUM_LOST, PROBLEM.into(), choices));
+        return Err(question::question(PROBLEM.into(), choices));
     };
+    let status = current.cluster.status.as_ref();
     // A survivor is deleted only while its backup is listed.
     let of_survivor = match order {
         OrderState::Stored(backup) => Some(&backup.id),
-        _ => current
-            .cluster
-            .status
-            .as_ref()
-            .and_then(|it| Some(&it.restore.as_ref()?.saved.as_ref()?.id)),
+        _ => status.and_then(|it| Some(&it.restore.as_ref()?.saved.as_ref()?.id)),
     };
     let usable = backups.iter().filter(|it| it.id == chosen.id || Some(&it.id) == of_survivor);
     Ok(Archive::Known {
@@ -75,13 +72,12 @@ pub fn narrow(
     })
 }
 
-/// Until the sidecar has listed the store, the condition counts.
+/// Until the sidecar has listed the store, the record counts.
 pub fn has_diverged(current: &ClusterState, seen: &SidecarReport) -> bool {
     if let Some(report) = seen.status.as_ref().filter(|it| !it.unlisted) {
         return report.diverged.is_some();
     }
-    let mut conditions = current.cluster.status.iter().flat_map(|status| &status.conditions);
-    conditions.any(|it| it.reason == reason::HISTORY_DIVERGED)
+    crate::record::records(&current.cluster).is_some_and(|it| it.has_diverged)
 }
 
 /// The backups of the present etcd cluster, or all if it has none.

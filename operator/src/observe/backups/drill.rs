@@ -14,7 +14,6 @@ use crate::observe::scheduler_message::without_preemption;
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 const QUOTED: usize = 500;
 
-/// Whether this is the pod of a drill that has not ended.
 pub fn is_running(pod: &Pod) -> bool {
     pod.labels().get(labels::COMPONENT).is_some_and(|it| it == labels::COMPONENT_DRILL)
         && !pod.status.as_ref().is_some_and(has_ended)
@@ -64,11 +63,8 @@ fn containers(status: &PodStatus) -> impl Iterator<Item = &ContainerStatus> {
 }
 
 fn cause(status: &PodStatus) -> Option<String> {
-    let unscheduled = status
-        .conditions
-        .iter()
-        .flatten()
-        .find(|it| it.type_ == "PodScheduled" && it.status != "True");
+    let mut conditions = status.conditions.iter().flatten();
+    let unscheduled = conditions.find(|it| it.type_ == "PodScheduled" && it.status != "True");
     let of_container = || {
         containers(status).find_map(|container| {
             let ended = container.state.as_ref()?.terminated.as_ref();

@@ -74,7 +74,6 @@ pub fn is_open(request: &EtcdRestore, cluster: &Cluster) -> bool {
         && in_place::phase(request).is_some_and(|phase| !phase.is_final())
 }
 
-/// The request and the record in the form that the planner reads.
 pub fn read(current: &ClusterState, now: Timestamp) -> InPlace {
     let cluster = &current.cluster;
     let mut all = InPlace {

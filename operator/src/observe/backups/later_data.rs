@@ -15,7 +15,6 @@ use crate::sidecar::watch::SidecarWatches;
 use crate::spec::origin::{self, Start};
 use crate::spec::{rebuild, source};
 
-/// What was found.
 #[derive(Debug, Default)]
 pub struct LaterData {
     /// The data that the cluster has started with. `None` if the status no longer says that; the stores are then
@@ -31,6 +30,15 @@ pub struct LaterData {
     pub is_pending: bool,
 }
 
+impl LaterData {
+    /// What keeps a rebuild from restoring the running cluster. Only encrypted backups have a rebuild command.
+    pub fn obstacles(&self, cluster: &Cluster) -> Option<&[Data]> {
+        let has_command = cluster.effective_spec().backup.is_some_and(|it| it.encryption.is_some());
+        let is_only_from_git = source::if_no_backup(cluster).is_some() && !has_command;
+        if is_only_from_git { self.other_data.as_deref() } else { self.export_obstacles.as_deref() }
+    }
+}
+
 /// Compares the cluster's start while the condition `LaterData` is open, and otherwise its newest backup.
 pub async fn find(
     current: &ClusterState,
@@ -38,7 +46,7 @@ pub async fn find(
     comparisons: &mut Comparisons,
 ) -> LaterData {
     let cluster = &current.cluster;
-    if origin::open_condition(cluster).is_none() {
+    if !origin::is_comparing(cluster) {
         let Some((newest, sidecar)) = whom_to_ask(cluster, watches) else {
             return of_running(cluster, None);
         };

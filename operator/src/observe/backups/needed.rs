@@ -6,8 +6,9 @@
 #[cfg(test)]
 mod tests;
 
-use api::names::condition::{self, reason};
 use api::names::objects;
+use api::names::reason::Reason;
+use api::resources::status::Problem;
 use api::resources::{PinnedBackup, spec::EncryptionPolicy};
 use api::sidecar_protocol::SidecarConfig;
 use jiff::Timestamp;
@@ -23,9 +24,8 @@ use crate::sidecar::client::SidecarClient;
 use crate::sidecar::pins::BackupPin;
 use crate::sidecar::watch::SidecarWatches;
 use crate::spec::held_encryption::HeldEncryption;
-use crate::spec::{SpecProblem, in_place};
+use crate::spec::in_place;
 
-/// The encryption that the sidecar and a first member keep for now.
 pub async fn held_encryption(
     current: &ClusterState,
     caches: &Caches,
@@ -114,43 +114,39 @@ fn hold(running: Option<EncryptionPolicy>, is_encrypted: Option<bool>) -> HeldEn
 }
 
 /// What the status says about a change that waits, and about one that has hidden the data.
-pub fn problems(current: &ClusterState, held: &HeldEncryption) -> Vec<SpecProblem> {
+pub fn problems(current: &ClusterState, held: &HeldEncryption) -> Vec<Problem> {
     waiting(held).into_iter().chain(missing(current)).collect()
 }
 
-fn waiting(held: &HeldEncryption) -> Option<SpecProblem> {
+fn waiting(held: &HeldEncryption) -> Option<Problem> {
     let (change, state) = match held {
         HeldEncryption::No => return None,
         HeldEncryption::Off => ("adding", "is not encrypted"),
         HeldEncryption::On(_) => ("removing", "needs the key"),
     };
-    Some(SpecProblem {
-        condition: condition::IGNORED_FIELD,
-        reason: reason::ENCRYPTION_WAITS,
-        message: format!(
+    Some(Problem::new(
+        Reason::EncryptionWaits,
+        format!(
             "{change} spec.backup.encryption takes effect once the members run again, because the backup that they \
              start from {state}"
         ),
-        blocks: false,
-    })
+    ))
 }
 
 /// Only the last backup before the members stopped counts: a recovery has others to fall back to.
-fn missing(current: &ClusterState) -> Option<SpecProblem> {
+fn missing(current: &ClusterState) -> Option<Problem> {
     let backup = current.cluster.status.as_ref()?.hibernation.as_ref()?.backup.as_ref()?;
     let Archive::Known { backups, unusable, .. } = &current.observed.archive else { return None };
     let mut listed = backups.iter().map(|it| &it.id).chain(unusable.iter().map(|it| &it.id));
     if listed.any(|id| *id == backup.id) {
         return None;
     }
-    Some(SpecProblem {
-        condition: condition::DEGRADED,
-        reason: reason::LAST_BACKUP_MISSING,
-        message: format!(
+    Some(Problem::new(
+        Reason::LastBackupMissing,
+        format!(
             "the data is only in backup {} at {}, which is not in the store that spec.backup names: if you changed \
              the store, revert that; otherwise copy the backup into it",
             backup.id, backup.location
         ),
-        blocks: false,
-    })
+    ))
 }

@@ -36,18 +36,13 @@ pub enum RestoreKind<'a> {
 pub enum Origin<'a> {
     /// That of `spec.restore`.
     Requested(&'a LastRestoreStatus),
-    /// A restore in place.
     InPlace(&'a InPlaceRestoreStatus),
 }
 
-/// Who serves the backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Server {
-    /// The cluster's own sidecar.
     Sidecar,
-    /// The restore server, with what the Cluster's spec names.
     ForSpec,
-    /// The restore server, with what the `EtcdRestore` names.
     ForRequest,
 }
 
@@ -83,7 +78,6 @@ impl<'a> RestoreKind<'a> {
         }
     }
 
-    /// Who serves the backup.
     pub fn server(self) -> Server {
         match self {
             Self::Requested | Self::Copy | Self::Repeat(Origin::Requested(_)) => Server::ForSpec,
@@ -98,7 +92,6 @@ impl<'a> RestoreKind<'a> {
         }
     }
 
-    /// The Secret with the key of the backup, if it is encrypted.
     pub fn key(self, current: &ClusterState, cluster: &Effective) -> Option<KeySecret> {
         let object = &current.cluster;
         match self.server() {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::resources::Cluster;
-use api::resources::status::{Question, StartRecord, TlsMode};
+use api::resources::status::{Problem, Question, StartRecord, TlsMode};
 use kube::ResourceExt;
 use planner::names::ClusterName;
 
@@ -11,12 +11,11 @@ use crate::k8s::events::ClusterEvent;
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
 use crate::observe::lost_status;
-use crate::spec::{SpecProblem, source};
+use crate::spec::source;
 
 /// What a check of the stores leaves to the reconcile.
 #[derive(Default)]
 pub struct StartCheck {
-    /// The record, if it has changed.
     pub record: Option<StartRecord>,
     /// The Event that goes with that change.
     pub event: Option<ClusterEvent>,
@@ -25,10 +24,8 @@ pub struct StartCheck {
     /// The TLS mode of the backup, if the status must get it.
     pub tls: Option<TlsMode>,
     /// What is missing, and may still arrive.
-    pub problem: Option<SpecProblem>,
-    /// What the user has to decide.
+    pub problem: Option<Problem>,
     pub question: Option<Question>,
-    /// The warnings about the selected backup.
     pub warnings: Vec<String>,
     /// When the source will have been silent for long enough.
     pub due_in: Option<Duration>,

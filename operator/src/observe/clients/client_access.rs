@@ -3,17 +3,16 @@
 //! A restored cluster has the users of its backup, and an administrator may enable authentication by hand. In both
 //! cases the members are healthy while every client is refused.
 
-use api::names::condition::{self, reason};
 use api::names::objects;
+use api::names::reason::Reason;
+use api::resources::status::Problem;
 use etcd::{Login, MemberClient, User};
 use jiff::{SignedDuration, Timestamp};
 use planner::etcdctl_command;
 
 use crate::observe::state::ClusterState;
-use crate::spec::SpecProblem;
 use crate::spec::modes::TlsProgress;
 
-/// The result of the last check.
 #[derive(Default)]
 pub struct ClientAccess(Option<Check>);
 
@@ -28,7 +27,6 @@ struct Check {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Access {
-    /// Authentication is off.
     Open,
     Granted,
     Refused,
@@ -49,7 +47,7 @@ impl Check {
 
 impl ClientAccess {
     /// The problem, if the Secret names a user by a certificate or a password, and etcd refuses that user.
-    pub async fn problem(&mut self, current: &ClusterState, now: Timestamp) -> Option<SpecProblem> {
+    pub async fn problem(&mut self, current: &ClusterState, now: Timestamp) -> Option<Problem> {
         let (spec, name) = (&current.cluster.spec, &current.name.name);
         let has_certificate = current.cluster.tls().is_some_and(|tls| tls.auto.is_some())
             && !TlsProgress::of(&current.cluster).is_starting();
@@ -82,8 +80,7 @@ impl ClientAccess {
              permissions: {remedy}",
             objects::connection(name)
         );
-        let (condition, reason) = (condition::DEGRADED, reason::CLIENTS_REFUSED);
-        Some(SpecProblem { condition, reason, message, blocks: false })
+        Some(Problem::new(Reason::ClientsRefused, message))
     }
 }
 

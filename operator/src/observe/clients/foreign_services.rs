@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use api::names::condition::{self, reason};
+use api::names::reason::Reason;
 use api::names::{labels, ports};
 use api::resources::spec::AdoptMode;
+use api::resources::status::Problem;
 use fault::Timer;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Pod, Service, ServicePort};
@@ -23,7 +24,6 @@ use crate::k8s::with_timeout;
 use crate::observe::old_cluster::old_members;
 use crate::observe::state::ClusterState;
 use crate::pace::Pace;
-use crate::spec::SpecProblem;
 
 /// The time between two lists for a cluster that runs, and while the user may be correcting a Service.
 const AT_REST: SignedDuration = SignedDuration::from_mins(1);
@@ -32,7 +32,6 @@ const SOON: SignedDuration = SignedDuration::from_secs(5);
 const PODS_READ: u32 = 20;
 const PODS_NAMED: usize = 3;
 
-/// When the Services were last listed, and the clash that was found.
 #[derive(Default)]
 pub struct ForeignServices(Option<(Timestamp, Option<Clash>)>);
 
@@ -52,7 +51,7 @@ impl ForeignServices {
         current: &ClusterState,
         from: ReadFrom,
         now: Timestamp,
-    ) -> Result<Option<SpecProblem>, Error> {
+    ) -> Result<Option<Problem>, Error> {
         let is_new = !current.observed.has_served();
         let joins = current.cluster.spec.adoption().is_some_and(|it| it.mode == AdoptMode::Join);
         if old_members::are_asked(&current.cluster) || joins && is_new {
@@ -76,23 +75,22 @@ impl ForeignServices {
 }
 
 impl Clash {
-    fn problem(&self, is_new: bool) -> SpecProblem {
+    fn problem(&self, is_new: bool) -> Problem {
         let (service, selector, pods) = (&self.service, &self.selector, self.pods.join(", "));
         let message = if is_new {
             format!(
                 "the cluster is not started, because Service {service} (selector {selector}) would send its clients \
                  both to this cluster and to other pods ({pods}): add a label to its selector that only the intended \
-                 pods have, or create the cluster in another namespace"
+                 pods have"
             )
         } else {
             format!(
                 "Service {service} (selector {selector}) sends its clients both to this cluster and to other pods \
                  ({pods}), so writes may land in the wrong database: add a label to its selector that only the \
-                 intended pods have, or remove the other pods"
+                 intended pods have"
             )
         };
-        let (condition, reason) = (condition::DEGRADED, reason::SERVICE_CLASH);
-        SpecProblem { condition, reason, message, blocks: is_new }
+        Problem::new(Reason::ServiceClash, message).blocking(is_new)
     }
 }
 

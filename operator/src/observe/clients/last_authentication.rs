@@ -2,7 +2,6 @@
 //!
 //! To ask etcd for it costs an entry in its log, so the operator asks only if something has changed, and every hour.
 
-use api::names::condition::{self, reason, status};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::certificates::connection::EtcdUsers;
@@ -10,12 +9,9 @@ use crate::observe::state::ClusterState;
 
 const AGAIN: SignedDuration = SignedDuration::from_hours(1);
 
-/// What etcd's authentication has to be.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DesiredAuthentication {
-    /// Whether it is on.
     pub is_on: bool,
-    /// The users and their passwords.
     pub users: EtcdUsers,
     /// The ID of the etcd cluster. A restored cluster has another one, and the users of its backup.
     pub cluster_id: u64,
@@ -46,7 +42,6 @@ impl LastAuthentication {
         self.enabled_in == Some(cluster_id)
     }
 
-    /// Remembers that it has.
     pub fn note_enabled(&mut self, cluster_id: u64) {
         self.enabled_in = Some(cluster_id);
     }
@@ -54,9 +49,5 @@ impl LastAuthentication {
 
 /// Whether the status says that authentication is on.
 pub fn was_on(current: &ClusterState) -> bool {
-    current.cluster.status.iter().flat_map(|status| &status.conditions).any(|it| {
-        it.type_ == condition::AUTH_READY
-            && it.status == status::TRUE
-            && it.reason == reason::AUTH_ENABLED
-    })
+    crate::record::records(&current.cluster).is_some_and(|it| it.is_authenticated)
 }

@@ -16,7 +16,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::certificates::connections::ANSWER_TIMEOUT;
-use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER};
+use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER, app_container, init_container};
 
 /// The timeout for a member that may not be able to answer yet. The next reconcile asks it again.
 const STARTING: Duration = Duration::from_millis(200);
@@ -25,7 +25,6 @@ const STARTING: Duration = Duration::from_millis(200);
 /// timeout.
 const STARTS_FOR: SignedDuration = SignedDuration::from_secs(10);
 
-/// The timeout for calls to the member in this pod.
 pub fn for_pod(pod: &Pod, now: Timestamp) -> Duration {
     let is_new = started(pod).is_some_and(|since| now.duration_since(since).abs() < STARTS_FOR);
     if is_new { STARTING } else { ANSWER_TIMEOUT }
@@ -34,15 +33,11 @@ pub fn for_pod(pod: &Pod, now: Timestamp) -> Duration {
 /// When the pod's etcd was started, unless the pod is ready. The kubelet reports that up to a
 /// second late, but it has reported the end of the guard before.
 fn started(pod: &Pod) -> Option<Timestamp> {
-    let status = pod.status.as_ref()?;
-    let mut etcd = status.container_statuses.iter().flatten();
-    let etcd = etcd.find(|container| container.name == ETCD_CONTAINER).filter(|it| !it.ready)?;
+    let etcd = app_container(pod, ETCD_CONTAINER).filter(|it| !it.ready)?;
     if let Some(running) = etcd.state.as_ref().and_then(|state| state.running.as_ref()) {
         return running.started_at.as_ref().map(|time| time.0);
     }
-    let mut guard = status.init_container_statuses.iter().flatten();
-    let guard = guard.find(|container| container.name == GUARD_CONTAINER)?;
-    let ended = guard.state.as_ref()?.terminated.as_ref()?;
+    let ended = init_container(pod, GUARD_CONTAINER)?.state.as_ref()?.terminated.as_ref()?;
     ended.finished_at.as_ref().map(|time| time.0)
 }
 

@@ -19,7 +19,6 @@ const DEFAULT_QUOTA: u64 = 2 * 1024 * 1024 * 1024;
 const QUOTA_FLAG: &str = "--quota-backend-bytes=";
 const QUOTA_VARIABLE: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
-/// The databases and alarms that the members of the etcd cluster `known` report.
 pub fn read(
     pods: &BTreeMap<u32, Arc<Pod>>,
     etcd: &EtcdState,
@@ -63,7 +62,6 @@ pub async fn auth_revision(cluster: &Cluster, etcd: &EtcdState) -> Option<u64> {
     Some(reader.auth_state().await.ok()?.revision)
 }
 
-/// The database of the member in this pod.
 pub fn database(pod: Option<&Pod>, status: &MemberStatus) -> Database {
     let quota = pod.map_or(DEFAULT_QUOTA, quota);
     let (size, in_use) = (status.db_size, status.db_size_in_use);

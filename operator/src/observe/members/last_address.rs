@@ -15,7 +15,6 @@ use crate::observe::etcd::host_port;
 use crate::observe::state::ClusterState;
 use crate::record::restore;
 
-/// The last known address of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LastAddress {
     pub(crate) number: u32,
@@ -64,7 +63,6 @@ impl LastAddress {
     }
 }
 
-/// The members that answer.
 pub async fn answering(
     all: &[LastAddress],
     known: Option<ClusterId>,

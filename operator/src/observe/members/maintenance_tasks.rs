@@ -26,7 +26,6 @@ const PAUSE: SignedDuration = SignedDuration::from_secs(15);
 
 type Call<T = ()> = AbortOnDropHandle<Result<T, etcd::Error>>;
 
-/// The task that runs, and the results of earlier ones.
 #[derive(Default)]
 pub struct MaintenanceTasks {
     running: Option<(RunningTask, Call)>,
@@ -115,7 +114,6 @@ impl MaintenanceTasks {
         state
     }
 
-    /// Notes the result of the task, if it has ended.
     fn collect_result(&mut self, now: Timestamp) {
         let Some((running, call)) = &mut self.running else { return };
         let Some(ended) = call.now_or_never() else { return };

@@ -29,9 +29,9 @@ use planner::{NodeState, Observed, UNUSUAL_WAIT};
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::cache::Cache;
+use crate::k8s::containers::is_finished;
 use crate::k8s::with_timeout;
-use crate::observe::members::last_address::LastAddress;
-use crate::observe::members::last_address::answering;
+use crate::observe::members::last_address::{LastAddress, answering};
 use crate::observe::members::node_probes::NodeProbes;
 use crate::observe::state::ClusterState;
 
@@ -41,7 +41,6 @@ const NODE_LEASES: &str = "kube-node-lease";
 /// When a node last renewed its Lease; none if it has no Lease.
 type NodeHeartbeat = Option<MicroTime>;
 
-/// Members without a pod, by their numbers.
 #[derive(Default)]
 pub struct MissingPods {
     /// The last heartbeat of each member's node at the time at which the member was first missed.
@@ -58,7 +57,6 @@ pub struct MissingPods {
     pub probes: NodeProbes,
 }
 
-/// Members without a pod that may still run.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct MayRun {
     /// Nothing shows that these members have ended, so they count as on a node that is away.
@@ -137,7 +135,6 @@ impl MissingPods {
         MayRun { unconfirmed: BTreeSet::new(), answering }
     }
 
-    /// Notes the members whose pods had ended when they were deleted.
     pub fn note_deleted(&mut self, pods: &Cache<Pod>) {
         let is_over = |uid: &str| pods.deleted(uid).is_some_and(|pod| has_ended(&pod));
         let over = self.last_pods.iter().filter(|(_, uid)| is_over(uid));
@@ -193,9 +190,7 @@ fn has_ended(pod: &Pod) -> bool {
         container.state.as_ref().is_some_and(|state| state.terminated.is_some())
     };
     let are_over = statuses.is_some_and(|all| !all.is_empty() && all.iter().all(is_over));
-    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-    let is_final = matches!(phase, Some("Failed" | "Succeeded"));
-    pod.metadata.deletion_timestamp.is_some() && is_final && are_over
+    pod.metadata.deletion_timestamp.is_some() && is_finished(pod) && are_over
 }
 
 /// The members in the record that have no pod, without those on nodes that are away.

@@ -62,7 +62,6 @@ pub fn tls_of_pod(pod: &Pod) -> TlsMode {
     })
 }
 
-/// The mode in the annotations of a pod or a PVC.
 pub fn annotated_tls(all: &BTreeMap<String, String>) -> Option<TlsMode> {
     let value = all.get(annotations::TLS_MODE)?;
     let modes = [TlsMode::Plain, TlsMode::Both, TlsMode::Secure];

@@ -25,14 +25,11 @@ use crate::spec::Spec;
 const PAUSES: [SignedDuration; 2] =
     [SignedDuration::from_millis(200), SignedDuration::from_millis(800)];
 
-/// The probes of one cluster, by member number.
 #[derive(Default)]
 pub struct NodeProbes(BTreeMap<u32, Probing>);
 
-/// The probes for one member.
 struct Probing {
     node: String,
-    /// When the next probe is due, if there is to be one.
     next: Option<Timestamp>,
     /// The UIDs of the awaited probes. Any other probe may be older than the deletion of the member's pod.
     awaited: Vec<String>,
@@ -48,13 +45,11 @@ impl NodeProbes {
         self.0.entry(number).or_insert(first);
     }
 
-    /// The probes to create now, with their nodes.
     pub fn wanted(&self, now: Timestamp) -> Vec<(u32, String)> {
         let due = self.0.iter().filter(|(_, it)| it.next.is_some_and(|next| next <= now));
         due.map(|(&number, it)| (number, it.node.clone())).collect()
     }
 
-    /// Whether a probe is still to be created, now or later.
     pub fn has_more(&self) -> bool {
         self.0.values().any(|it| it.next.is_some())
     }
@@ -79,7 +74,6 @@ impl NodeProbes {
         }
     }
 
-    /// Whether the kubelet of this member has reported on a probe.
     pub fn is_answered(&self, number: u32) -> bool {
         self.0.get(&number).is_some_and(|it| it.is_answered)
     }
@@ -96,7 +90,6 @@ impl NodeProbes {
         }
     }
 
-    /// Forgets the probes of all other members.
     pub fn retain(&mut self, numbers: &BTreeSet<u32>) {
         self.0.retain(|number, _| numbers.contains(number));
     }
@@ -109,7 +102,6 @@ impl Probing {
     }
 }
 
-/// The probes that this cluster owns.
 pub fn pods(caches: &Caches, cluster: &Spec) -> Vec<Arc<Pod>> {
     let mut pods = caches.pods.in_namespace(&cluster.name.namespace, |head| {
         head.is_component(labels::COMPONENT_NODE_PROBE) && head.is_of_uid(&cluster.uid)

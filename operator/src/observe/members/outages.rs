@@ -22,7 +22,6 @@ use crate::record::{downtimes, failed_joins};
 #[derive(Default)]
 pub struct Outages(Option<(Clock, BTreeSet<u32>)>);
 
-/// One reading of the clock.
 pub struct Reading {
     /// For the planner.
     pub healing: Healing,

@@ -47,12 +47,10 @@ impl RefusedPods {
         Some(Refusal { why: last.refusal.message.clone(), since: last.since })
     }
 
-    /// Forgets these refusals.
     pub fn forget(&mut self, refused: &[&str]) {
         self.0.retain(|key, _| !refused.contains(&key.as_str()));
     }
 
-    /// Remembers why a pod with this template or image was refused.
     pub fn note(&mut self, refused: &str, refusal: PodRefusal, at: Timestamp) {
         self.0.retain(|_, last| at.duration_since(last.at) < FORGET_AFTER);
         let since = self.0.get(refused).map_or(at, |last| last.since);

@@ -20,7 +20,6 @@ struct Refusal {
 }
 
 impl RefusedSizes {
-    /// Why Kubernetes refused this size, if it did.
     pub fn why(&self, claim: &PersistentVolumeClaim, wanted: &str) -> Option<&str> {
         self.refusal(claim, wanted).map(|refusal| refusal.why.as_str())
     }

@@ -11,7 +11,7 @@ use planner::{ImageChange, ImagePull, MemberRevision, PullState, Refusal, Unsche
 
 #[cfg(test)]
 use crate::k8s::containers::ETCD_CONTAINER;
-use crate::k8s::containers::{CRASH_LOOP, PULL_CONTAINER, container};
+use crate::k8s::containers::{CRASH_LOOP, PULL_CONTAINER, app_container, condition};
 use crate::observe::etcd::EtcdState;
 use crate::observe::nodes::Nodes;
 use crate::observe::pods::containers::{exit_message, not_started, start_failure};
@@ -76,7 +76,6 @@ fn is_of_3_5(pod: &Pod) -> bool {
         .is_some_and(|etcd| etcd_container::variable(etcd, ANY_PEER_BEFORE_3_7).is_some())
 }
 
-/// The leader's committed raft index.
 fn leader_index(etcd: &EtcdState) -> Option<u64> {
     let leaders = etcd.statuses().filter(|status| status.leader == Some(status.member_id));
     leaders.map(|leader| leader.raft_index).max()
@@ -84,8 +83,7 @@ fn leader_index(etcd: &EtcdState) -> Option<u64> {
 
 /// Why and since when the scheduler finds no node for the pod.
 pub fn unschedulable(pod: &Pod) -> Option<Unschedulable> {
-    let conditions = pod.status.as_ref()?.conditions.as_ref()?;
-    let placed = conditions.iter().find(|condition| condition.type_ == "PodScheduled")?;
+    let placed = condition(pod, "PodScheduled")?;
     let is_refused = placed.status == "False" && placed.reason.as_deref() == Some("Unschedulable");
     let since = placed.last_transition_time.as_ref().filter(|_| is_refused)?.0;
     let why = without_preemption(placed.message.as_deref().unwrap_or_default());
@@ -134,7 +132,6 @@ fn read_pull(pull: &Pod, member: &Pod) -> Option<ImagePull> {
     Some(ImagePull { reference, state })
 }
 
-/// The image that this pod pulls.
 pub fn pulled_image(pull: &Pod) -> Option<&String> {
     let annotations = pull.annotations();
     annotations.get(annotations::PULLED_IMAGE).or_else(|| annotations.get(annotations::IMAGE))
@@ -143,8 +140,7 @@ pub fn pulled_image(pull: &Pod) -> Option<&String> {
 /// Whether etcd has printed its version. Another container, which a webhook may have added, can run on.
 fn has_run(pull: &Pod) -> bool {
     let status = pull.status.as_ref();
-    let containers = status.and_then(|status| status.container_statuses.as_ref());
-    let ended = container(containers, PULL_CONTAINER)
+    let ended = app_container(pull, PULL_CONTAINER)
         .and_then(|container| container.state.as_ref()?.terminated.as_ref());
     ended.is_some_and(|ended| ended.exit_code == 0)
         || status.and_then(|status| status.phase.as_deref()) == Some("Succeeded")

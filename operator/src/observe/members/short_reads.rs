@@ -40,7 +40,6 @@ impl ShortReads {
         (self.0 < MOST && !has_others && misses_a_majority(cluster, name, pods)).then_some(LIMIT)
     }
 
-    /// Counts a read that was cut short.
     pub fn count(&mut self) {
         self.0 = self.0.saturating_add(1);
     }

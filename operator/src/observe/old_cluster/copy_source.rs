@@ -23,17 +23,14 @@ use crate::spec::Effective;
 use crate::spec::migration::freezes;
 use crate::spec::tls::{CertificateRole, TlsSecret, TlsSettings};
 
-/// What is known of the running etcd.
 pub struct CopySource {
     /// How a pod reaches it.
     pub tls: TlsSettings,
     /// A voter that has given a linearizable answer.
     pub client: MemberClient,
-    /// Its members.
     pub list: MemberList,
     /// The highest version of them.
     pub version: Version,
-    /// Whether it refuses writes.
     pub is_frozen: bool,
     /// The size of the largest database.
     pub size: u64,
@@ -93,7 +90,6 @@ pub async fn renewed<'a>(
 }
 
 impl CopyAccess {
-    /// Asks the members at the endpoints of the policy.
     pub async fn ask_all(&self) -> Vec<OldMemberAnswer> {
         let urls = self.policy.endpoints.iter().map(|url| without_slash(url)).collect();
         ask_all(&urls, &self.namespace, &self.connections).await
@@ -172,9 +168,8 @@ impl CopySource {
         }
         // The deletion of this Cluster would end a freeze that another copy relies on.
         if self.is_frozen && frozen(object).is_none() && freezes(object) {
-            return Err("it refuses writes, because it is frozen for another copy (spec.adopt of another Cluster): \
-                        delete that Cluster if it has not served yet, or set spec.adopt.freeze to false in this one; \
-                        if there is no such Cluster, run `etcdctl alarm disarm` on the running etcd"
+            return Err("it is frozen for another copy (spec.adopt of another Cluster): delete that Cluster if it has \
+                        not served yet, or set spec.adopt.freeze to false in this one"
                 .into());
         }
         Ok(())
@@ -209,7 +204,6 @@ impl CopySource {
     }
 }
 
-/// Reads the Secrets that this policy names.
 async fn access(
     client: &Client,
     namespace: &str,

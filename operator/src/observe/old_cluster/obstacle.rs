@@ -2,7 +2,6 @@
 
 use crate::error::Error;
 
-/// What a check has found, with the message for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
     /// The etcd does not fit the spec.
@@ -12,7 +11,6 @@ pub enum Obstacle {
 }
 
 impl Obstacle {
-    /// The problem and its remedy.
     pub fn into_message(self) -> String {
         let (Self::Unfit(message) | Self::Unavailable(message)) = self;
         message

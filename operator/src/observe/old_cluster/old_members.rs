@@ -11,9 +11,8 @@ use futures::future::join_all;
 use planner::names::ClusterName;
 
 use crate::certificates::connections::EtcdConnections;
-use crate::observe::etcd::EtcdState;
 use crate::observe::etcd::member_answer::{MemberAnswer, OldMemberAnswer};
-use crate::observe::etcd::short_names;
+use crate::observe::etcd::{EtcdState, short_names};
 use crate::observe::record;
 
 /// Time for the first answer. A member that does not answer must not delay the others for long.
@@ -77,6 +76,7 @@ pub fn is_own(member: &etcd::Member, name: &ClusterName) -> bool {
     member.peer_urls.iter().any(|url| name.number_of_peer_url(url).is_some())
 }
 
+/// etcd lists its URLs without a trailing slash.
 pub fn without_slash(url: &str) -> String {
     url.trim_end_matches('/').to_owned()
 }
@@ -104,7 +104,6 @@ pub async fn ask_all(
     join_all(asked).await
 }
 
-/// The address and the host of a URL.
 fn address<'a>(url: &'a str, access: &EtcdConnections) -> Result<(&'a str, &'a str), &'static str> {
     let (scheme, address) = url.split_once("://").ok_or("it is not a URL")?;
     match (scheme, access.reach.encrypted) {

@@ -17,18 +17,14 @@ use crate::resources::placement::{NodeLimits, ZONE_TOPOLOGY};
 pub enum Place {
     /// A node that accepts no pods. The disruption budget of one or two members would not let it be drained.
     DrainedNode,
-    /// A node.
     Node,
-    /// A zone.
     Zone,
 }
 
 /// Members of which one should move.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Crowd {
-    /// Where they are.
     pub place: Place,
-    /// The name of that node or zone.
     pub name: String,
     /// Their numbers, in ascending order.
     pub members: Vec<u32>,
@@ -70,7 +66,6 @@ impl<'a> Layout<'a> {
         Self { nodes, by_node, by_zone, size, voters }
     }
 
-    /// The crowds, the most urgent first.
     pub fn crowds(&self) -> Vec<Crowd> {
         let zone = fullest(&self.by_zone, Place::Zone).filter(|it| self.is_majority(it));
         let node = self.drained().or_else(|| fullest(&self.by_node, Place::Node));
@@ -124,7 +119,6 @@ impl<'a> Layout<'a> {
         NodeLimits { excluded_nodes, excluded_zones, ..NodeLimits::default() }
     }
 
-    /// The node of this pod.
     pub fn node_of(&self, pod: &Pod) -> Option<&'a Node> {
         let own = node_name(pod)?;
         self.nodes.iter().map(Arc::as_ref).find(|node| name(node) == own)
@@ -139,7 +133,6 @@ impl<'a> Layout<'a> {
     }
 }
 
-/// The name of the pod's node.
 pub fn node_name(pod: &Pod) -> Option<&str> {
     pod.spec.as_ref()?.node_name.as_deref()
 }

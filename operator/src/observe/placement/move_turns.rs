@@ -21,7 +21,6 @@ pub struct MoveTurns(Mutex<HashMap<String, Timestamp>>);
 pub enum Demand {
     /// It has no move that needs a turn.
     None,
-    /// It wants to begin one.
     Begin,
     /// Its successor exists, perhaps since before the operator restarted.
     Continue,

@@ -10,9 +10,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use api::names::condition::{MEMBERS_TOGETHER, reason};
+use api::names::reason::Reason;
 use api::names::{annotations, labels};
-use api::resources::status::Phase;
+use api::resources::status::{Phase, Problem};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Node, NodeSelector, Pod};
 use kube::ResourceExt;
@@ -23,7 +23,6 @@ use crate::observe::placement::move_turns::Demand;
 use crate::observe::scheduling::{is_selected, takes};
 use crate::observe::state::ClusterState;
 use crate::resources::placement::NodeLimits;
-use crate::spec::SpecProblem;
 
 /// A new member that gets no node or no volume for this long has failed. An autoscaler adds a node within
 /// some minutes.
@@ -33,7 +32,6 @@ const UNSCHEDULABLE_FOR: SignedDuration = SignedDuration::from_mins(5);
 const RETRY: SignedDuration = SignedDuration::from_hours(1);
 const RETRY_WITH_VOLUME: SignedDuration = SignedDuration::from_hours(24);
 
-/// What follows from where the members are.
 #[derive(Debug, Default)]
 pub struct Spread {
     /// The member that moves, and a remark for the status message.
@@ -43,18 +41,14 @@ pub struct Spread {
     /// Where that new member must not run.
     pub limits: NodeLimits,
     /// Set while a majority is together although another node could take a member.
-    pub problem: Option<SpecProblem>,
+    pub problem: Option<Problem>,
 }
 
-/// The facts from which a move is chosen.
 pub struct Moves<'a> {
-    /// The cluster.
     pub current: &'a ClusterState,
-    /// Where its members are.
     pub layout: &'a Layout<'a>,
     /// The nodes of the members whose volume cannot be used on all nodes.
     pub pinned: &'a BTreeMap<u32, NodeSelector>,
-    /// The present time.
     pub now: Timestamp,
 }
 
@@ -186,7 +180,7 @@ impl Moves<'_> {
         pods.filter_map(|pod| failed_move(pod)).max()
     }
 
-    fn problem(&self, crowd: &Crowd, moves: Option<u32>) -> Option<SpecProblem> {
+    fn problem(&self, crowd: &Crowd, moves: Option<u32>) -> Option<Problem> {
         let has_better = |member: &u32| self.better_nodes(crowd, *member).next().is_some();
         if !self.layout.is_majority(crowd) || !crowd.members.iter().any(has_better) {
             return None;
@@ -210,9 +204,9 @@ impl Moves<'_> {
             "one of them will move once the cluster is running and has no other change to make"
                 .into()
         };
-        let reason = if crowd.place == Place::Zone { reason::SAME_ZONE } else { reason::SAME_NODE };
+        let reason = if crowd.place == Place::Zone { Reason::SameZone } else { Reason::SameNode };
         let message = format!("{}; {next}", self.risk(crowd));
-        Some(SpecProblem { condition: MEMBERS_TOGETHER, reason, message, blocks: false })
+        Some(Problem::new(reason, message))
     }
 
     /// What the status says about a crowd that stays, although that needs no attention.

@@ -4,7 +4,9 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
 use planner::{NOT_STARTED, StartFailure};
 
-use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER, container};
+use crate::k8s::containers::{
+    ETCD_CONTAINER, GUARD_CONTAINER, app_container, condition, init_container,
+};
 use crate::observe::pods::etcd_log;
 use crate::observe::pods::kubelet_message::why_waiting;
 
@@ -31,7 +33,7 @@ pub fn start_failure(pod: &Pod) -> Option<StartFailure> {
     if let Some(why) = status.init_container_statuses.iter().flatten().find_map(not_started) {
         return Some(StartFailure { why, since: since("PodScheduled"), ended: false });
     }
-    let guard = container(status.init_container_statuses.as_ref(), GUARD_CONTAINER);
+    let guard = init_container(pod, GUARD_CONTAINER);
     if let Some(guard) = guard.filter(|guard| has_failed(guard)) {
         return Some(StartFailure {
             why: exit_message(guard),
@@ -39,7 +41,7 @@ pub fn start_failure(pod: &Pod) -> Option<StartFailure> {
             ended: true,
         });
     }
-    let etcd = container(status.container_statuses.as_ref(), ETCD_CONTAINER)?;
+    let etcd = app_container(pod, ETCD_CONTAINER)?;
     if etcd.state.as_ref().is_some_and(|state| state.running.is_some()) {
         return None;
     }
@@ -67,17 +69,13 @@ pub fn was_ready(pod: &Pod) -> bool {
 
 /// Whether the pod has been unready for longer than an election or a restart takes.
 pub fn is_long_unready(pod: &Pod) -> bool {
-    let mut conditions = pod.status.iter().flat_map(|it| it.conditions.iter().flatten());
-    conditions.any(|it| it.type_ == "Ready" && it.status == "False")
+    condition(pod, "Ready").is_some_and(|it| it.status == "False")
         && changed(pod, "Ready")
             .is_some_and(|at| crate::clock::now().duration_since(at).as_mins() >= 1)
 }
 
-/// When this condition last changed.
 fn changed(pod: &Pod, type_: &str) -> Option<Timestamp> {
-    let conditions = pod.status.as_ref()?.conditions.as_ref()?;
-    let condition = conditions.iter().find(|condition| condition.type_ == type_)?;
-    condition.last_transition_time.as_ref().map(|time| time.0)
+    condition(pod, type_)?.last_transition_time.as_ref().map(|time| time.0)
 }
 
 /// Whether nothing observed the container's end, since its node was off (`unknownExitReason` in
@@ -92,20 +90,16 @@ fn last_end(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     states.into_iter().find_map(|state| state.as_ref()?.terminated.as_ref())
 }
 
-/// The reason and the message with which Kubernetes does not start this container.
 pub fn not_started(container: &ContainerStatus) -> Option<String> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
     let reason = waiting.reason.as_deref()?;
     why_waiting(container).filter(|_| NOT_STARTED.contains(&reason))
 }
 
-/// How etcd last ended in this pod, if it did.
 pub fn last_ending(pod: &Pod) -> Option<String> {
-    let statuses = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref());
-    container(statuses, ETCD_CONTAINER).filter(|etcd| last_end(etcd).is_some()).map(exit_message)
+    app_container(pod, ETCD_CONTAINER).filter(|etcd| last_end(etcd).is_some()).map(exit_message)
 }
 
-/// How this container last ended.
 pub fn exit_message(container: &ContainerStatus) -> String {
     let Some(end) = last_end(container) else { return format!("{} ended", container.name) };
     // The log does not say what killed the process.
@@ -122,6 +116,29 @@ pub fn exit_message(container: &ContainerStatus) -> String {
         Some(message) => format!("{} exited with {}: {message}", container.name, end.exit_code),
         None => format!("{} exited with {}", container.name, end.exit_code),
     }
+}
+
+/// Whether the pod is unlikely to start without help. The scheduler gets a minute.
+pub fn cannot_start(pod: &Pod, now: Timestamp) -> bool {
+    let obstacles = [
+        "CreateContainerConfigError",
+        "ErrImageNeverPull",
+        "ErrImagePull",
+        "ImagePullBackOff",
+        "InvalidImageName",
+    ];
+    let Some(status) = pod.status.as_ref().filter(|_| pod.metadata.deletion_timestamp.is_none())
+    else {
+        return false;
+    };
+    let created = pod.metadata.creation_timestamp.as_ref();
+    let is_late = created.is_some_and(|it| now.duration_since(it.0).as_mins() >= 1);
+    let containers =
+        status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
+    let mut waits =
+        containers.filter_map(|it| it.state.as_ref()?.waiting.as_ref()?.reason.as_deref());
+    is_late && pod.spec.as_ref().is_some_and(|it| it.node_name.is_none())
+        || waits.any(|it| obstacles.contains(&it))
 }
 
 #[cfg(test)]

@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api::init_protocol::data_owner::EXIT_FOREIGN_DATA;
-use api::names::condition::{STORAGE_READY, reason};
 use api::names::objects::data_claim;
+use api::names::reason::Reason;
+use api::resources::status::Problem;
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use planner::names::ClusterName;
 use serde::Deserialize;
 
 use crate::clock;
-use crate::k8s::containers::{GUARD_CONTAINER, container};
-use crate::spec::SpecProblem;
+use crate::k8s::containers::{GUARD_CONTAINER, init_container};
 
 /// The guard refuses as soon as it starts. If it has run for this long since a refusal, the volume was emptied, and the
 /// guard waits for its member to be added. The kubelet may be slow to report an exit.
@@ -44,23 +44,21 @@ pub fn refusal(pod: &Pod) -> Option<String> {
     Some(report.map_or_else(unreported, |report| report.message))
 }
 
-/// Whether the guard has let etcd start.
 pub fn is_accepted(pod: &Pod) -> bool {
     let end = guard(pod).and_then(|guard| guard.state.as_ref()?.terminated.as_ref());
     end.is_some_and(|end| end.exit_code == 0)
 }
 
 fn guard(pod: &Pod) -> Option<&ContainerStatus> {
-    container(pod.status.as_ref()?.init_container_statuses.as_ref(), GUARD_CONTAINER)
+    init_container(pod, GUARD_CONTAINER)
 }
 
-/// The numbers of the pods with a [`refusal`].
 pub fn numbers(pods: &BTreeMap<u32, Arc<Pod>>) -> BTreeSet<u32> {
     pods.iter().filter(|(_, pod)| refusal(pod).is_some()).map(|(number, _)| *number).collect()
 }
 
 /// Says whose data was found, and how to go on. The other members are not affected, so it blocks nothing.
-pub fn problem(name: &ClusterName, pods: &BTreeMap<u32, Arc<Pod>>) -> Option<SpecProblem> {
+pub fn problem(name: &ClusterName, pods: &BTreeMap<u32, Arc<Pod>>) -> Option<Problem> {
     let refused = pods.iter().filter_map(|(number, pod)| {
         let member = name.member(*number);
         Some((refusal(pod)?, format!("pvc/{} pod/{member}", data_claim(&member))))
@@ -76,8 +74,7 @@ pub fn problem(name: &ClusterName, pods: &BTreeMap<u32, Arc<Pod>>) -> Option<Spe
         name.namespace,
         objects.join(" ")
     );
-    let (condition, reason) = (STORAGE_READY, reason::FOREIGN_DATA);
-    Some(SpecProblem { condition, reason, message, blocks: false })
+    Some(Problem::new(Reason::ForeignData, message))
 }
 
 #[cfg(test)]
@@ -116,7 +113,7 @@ mod tests {
 
         pods.insert(3, Arc::new(guarded(&refused_data(), &json!({}))));
         assert_eq!(numbers(&pods), BTreeSet::from([3]));
-        let SpecProblem { message, blocks, .. } = problem(&name, &pods).unwrap();
+        let Problem { message, blocks, .. } = problem(&name, &pods).unwrap();
         let command = "`kubectl -n shop delete pvc/data-orders-0003 pod/orders-0003`";
         assert!(message.starts_with("it holds data of u-0; "), "{message}");
         assert!(message.ends_with(command) && !blocks, "{message}");

@@ -4,7 +4,6 @@ use k8s_openapi::api::core::v1::ContainerStatus;
 
 const PULL_FAILURES: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];
 
-/// The reason and the message of a container that waits.
 pub fn why_waiting(container: &ContainerStatus) -> Option<String> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
     let reason = waiting.reason.as_deref();

@@ -27,7 +27,6 @@ use crate::observe::pods::pod_image::desired_image;
 use crate::observe::pods::pod_image::image_change;
 use crate::observe::pods::volumes::is_unscheduled;
 
-/// Reads a pod.
 pub fn read(pod: &Pod, name: &ClusterName, node: NodeState, published: bool) -> planner::MemberPod {
     planner::MemberPod {
         role: role(pod, name),
@@ -54,7 +53,6 @@ fn labelled_state(pod: &Pod, name: &ClusterName) -> PodState {
     }
 }
 
-/// Whether the pod's annotation says that its member has held data.
 pub fn is_marked(pod: &Pod) -> bool {
     pod.annotations().get(annotations::SERVED).is_some_and(|value| value == "true")
 }

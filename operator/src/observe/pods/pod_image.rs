@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt;
 use planner::{Image, ImageChange, ImageFailure};
 
-use crate::k8s::containers::{CRASH_LOOP, ETCD_CONTAINER, container};
+use crate::k8s::containers::{CRASH_LOOP, ETCD_CONTAINER, app_container, is_running};
 use crate::observe::pods::containers::{ended_with_its_node, exit_message, not_started};
 use crate::observe::pods::etcd_container;
 
@@ -18,13 +18,11 @@ pub fn desired_image(pod: &Pod) -> Option<Image> {
     Some(Image { reference: noted.or_else(named)?, version })
 }
 
-/// The change of the pod's image that is under way.
 pub fn image_change(pod: &Pod) -> Option<ImageChange> {
     let text = pod.annotations().get(annotations::IMAGE_CHANGE)?;
     let noted: image::Change = serde_json::from_str(text).ok()?;
     let version = noted.from_version.parse().ok()?;
-    let statuses = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref());
-    let etcd = container(statuses, ETCD_CONTAINER);
+    let etcd = app_container(pod, ETCD_CONTAINER);
     // The kubelet may start the abandoned image once more before it learns of a rollback.
     let earlier_restarts = noted.restarts.saturating_add(i32::from(noted.back));
     Some(ImageChange {
@@ -33,8 +31,7 @@ pub fn image_change(pod: &Pod) -> Option<ImageChange> {
         again: noted.again,
         back: noted.back,
         started: etcd.is_some_and(|etcd| {
-            let runs = etcd.state.as_ref().is_some_and(|state| state.running.is_some());
-            etcd.restart_count > noted.restarts || noted.unheard && runs
+            etcd.restart_count > noted.restarts || noted.unheard && is_running(etcd)
         }),
         failure: etcd.and_then(|etcd| image_failure(etcd, earlier_restarts)),
     })

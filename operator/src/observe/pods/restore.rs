@@ -2,11 +2,11 @@
 //! the data, and from the line that it writes when it ends.
 
 use api::init_protocol::restore_report::{Fault, RestoreReport};
-use api::names::condition::reason;
+use api::names::reason::Reason;
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, ContainerStatus, Pod};
 use planner::PodState;
 
-use crate::k8s::containers::{RESTORE_CONTAINER, container};
+use crate::k8s::containers::{RESTORE_CONTAINER, init_container};
 use crate::observe::pods::kubelet_message::why_waiting;
 
 /// The pod's state until its data is restored; none after that.
@@ -34,9 +34,8 @@ pub fn state(restore: &ContainerStatus) -> Option<PodState> {
 
 /// The condition's reason for a restore that fails and is retried. None while it does not fail, and
 /// for a backup that is refused.
-pub fn failure_reason(pod: &Pod) -> Option<&'static str> {
-    let restore =
-        container(pod.status.as_ref()?.init_container_statuses.as_ref(), RESTORE_CONTAINER)?;
+pub fn failure_reason(pod: &Pod) -> Option<Reason> {
+    let restore = init_container(pod, RESTORE_CONTAINER)?;
     let mut states = [&restore.state, &restore.last_state].into_iter().flatten();
     let ended = states.find_map(|state| state.terminated.as_ref())?;
     if ended.exit_code == 0 {
@@ -44,18 +43,17 @@ pub fn failure_reason(pod: &Pod) -> Option<&'static str> {
     }
     let report = report(ended).unwrap_or_default();
     let reason = match report.fault {
-        Some(Fault::Store) => reason::RESTORE_STORE_FAILS,
-        Some(Fault::Disk) => reason::RESTORE_DISK_FAILS,
-        Some(Fault::Target) => reason::RESTORE_VERSION_UNFIT,
-        _ => reason::RESTORE_FAILS,
+        Some(Fault::Store) => Reason::RestoreStoreFails,
+        Some(Fault::Disk) => Reason::RestoreDiskFails,
+        Some(Fault::Target) => Reason::RestoreVersionUnfit,
+        _ => Reason::RestoreFails,
     };
     (!is_refusal(&report)).then_some(reason)
 }
 
 /// Why the restore has failed three times in this pod. With the kubelet's back-off that takes at least ten seconds.
 pub fn repeated_failure(pod: &Pod) -> Option<String> {
-    let restore =
-        container(pod.status.as_ref()?.init_container_statuses.as_ref(), RESTORE_CONTAINER)?;
+    let restore = init_container(pod, RESTORE_CONTAINER)?;
     let is_running = restore.state.as_ref().is_some_and(|state| state.running.is_some());
     match state(restore) {
         Some(PodState::Pending(why)) if restore.restart_count >= 2 && !is_running => Some(why),
@@ -77,8 +75,7 @@ pub fn warning_about(pod: &Pod, alarm: &str) -> Option<String> {
 }
 
 fn end_of_restore(pod: &Pod) -> Option<&ContainerStateTerminated> {
-    let statuses = pod.status.as_ref()?.init_container_statuses.as_ref();
-    container(statuses, RESTORE_CONTAINER)?.state.as_ref()?.terminated.as_ref()
+    init_container(pod, RESTORE_CONTAINER)?.state.as_ref()?.terminated.as_ref()
 }
 
 /// Whether this backup can never be restored.
@@ -105,7 +102,6 @@ fn exit_code(state: &ContainerState) -> Option<i32> {
     Some(state.terminated.as_ref()?.exit_code)
 }
 
-/// The report of a container that has ended, if it wrote one.
 fn report(ended: &ContainerStateTerminated) -> Option<RestoreReport> {
     serde_json::from_str(ended.message.as_deref()?.trim()).ok()
 }
@@ -197,10 +193,10 @@ mod tests {
         };
         let idle = json!({});
         for (fault, reason) in [
-            ("store", Some(reason::RESTORE_STORE_FAILS)),
-            ("disk", Some(reason::RESTORE_DISK_FAILS)),
-            ("target", Some(reason::RESTORE_VERSION_UNFIT)),
-            ("dataDir", Some(reason::RESTORE_FAILS)),
+            ("store", Some(Reason::RestoreStoreFails)),
+            ("disk", Some(Reason::RestoreDiskFails)),
+            ("target", Some(Reason::RestoreVersionUnfit)),
+            ("dataDir", Some(Reason::RestoreFails)),
             ("backup", None),
         ] {
             assert_eq!(failure_reason(&refusal(fault, false), &idle), reason, "{fault}");

@@ -1,11 +1,12 @@
 //! The state of a pod, from its guard, its restore and its etcd.
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use planner::PodState;
 
 use crate::k8s::containers::{
-    CRASH_LOOP, ETCD_CONTAINER, GUARD_CONTAINER, PULL_CONTAINER, RESTORE_CONTAINER, container,
+    CRASH_LOOP, ETCD_CONTAINER, GUARD_CONTAINER, PULL_CONTAINER, RESTORE_CONTAINER, app_container,
+    condition, init_container, is_finished, is_running,
 };
 use crate::observe::pods::kubelet_message::why_waiting;
 use crate::observe::pods::pod_image::image_change;
@@ -18,17 +19,14 @@ const DATA_LOST: i32 = 3;
 /// The state of the pod, whatever its labels say.
 pub fn pod_state(pod: &Pod) -> PodState {
     let since = not_ready_since(pod);
-    let status = pod.status.as_ref();
-    let phase = status.and_then(|status| status.phase.as_deref());
-    if matches!(phase, Some("Failed" | "Succeeded")) {
+    if is_finished(pod) {
         return PodState::Failed(since);
     }
-    let guard = container(status.and_then(|s| s.init_container_statuses.as_ref()), GUARD_CONTAINER);
-    let etcd = container(status.and_then(|s| s.container_statuses.as_ref()), ETCD_CONTAINER);
-    let trial = container(status.and_then(|s| s.init_container_statuses.as_ref()), PULL_CONTAINER);
+    let guard = init_container(pod, GUARD_CONTAINER);
+    let etcd = app_container(pod, ETCD_CONTAINER);
+    let trial = init_container(pod, PULL_CONTAINER);
     if let Some(trial) = trial.filter(|trial| exit_code(trial) != Some(0)) {
-        let runs = trial.state.as_ref().is_some_and(|state| state.running.is_some());
-        return if runs {
+        return if is_running(trial) {
             PodState::Pending(pending(pod))
         } else {
             waiting_or_failing(trial, since)
@@ -36,8 +34,7 @@ pub fn pod_state(pod: &Pod) -> PodState {
     }
     let Some(guard) = guard else { return PodState::Pending(pending(pod)) };
     if exit_code(guard) == Some(0) {
-        let init = status.and_then(|status| status.init_container_statuses.as_ref());
-        if let Some(unfinished) = container(init, RESTORE_CONTAINER).and_then(restore::state) {
+        if let Some(unfinished) = init_container(pod, RESTORE_CONTAINER).and_then(restore::state) {
             return unfinished;
         }
         if etcd.is_some_and(|etcd| waits_for_other_image(pod, etcd)) {
@@ -52,7 +49,7 @@ pub fn pod_state(pod: &Pod) -> PodState {
     if exit_code(guard) == Some(DATA_LOST) || last_exit_code(guard) == Some(DATA_LOST) {
         return PodState::DataLost;
     }
-    if guard.state.as_ref().is_some_and(|state| state.running.is_some()) {
+    if is_running(guard) {
         return PodState::Gated;
     }
     waiting_or_failing(guard, since)
@@ -112,10 +109,6 @@ fn not_ready_since(pod: &Pod) -> Timestamp {
         .or(pod.metadata.creation_timestamp.as_ref())
         // A pod without any time has just been created.
         .map_or(Timestamp::MAX, |time| time.0)
-}
-
-fn condition<'a>(pod: &'a Pod, type_: &str) -> Option<&'a PodCondition> {
-    pod.status.as_ref()?.conditions.as_ref()?.iter().find(|condition| condition.type_ == type_)
 }
 
 fn exit_code(container: &ContainerStatus) -> Option<i32> {

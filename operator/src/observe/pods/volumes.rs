@@ -27,7 +27,6 @@ use crate::observe::scheduling::{is_cordoned, is_selected};
 use crate::resources::mounts::DATA_VOLUME;
 use crate::spec::{Effective, size};
 
-/// The members' `PersistentVolumeClaims`, by member number.
 pub type MemberVolumes = BTreeMap<u32, Arc<PersistentVolumeClaim>>;
 
 /// The name of a member's `PersistentVolumeClaim` is this and the member's name.
@@ -144,12 +143,10 @@ fn holds(claim: &PersistentVolumeClaim) -> Option<u64> {
     Some(u64::from_str_radix(id, 16).unwrap_or_default())
 }
 
-/// Whether the pod waits for a node.
 pub fn is_unscheduled(pod: &Pod) -> bool {
     pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_none())
 }
 
-/// Whether the pod's data is on a `PersistentVolumeClaim`.
 pub fn is_on_a_claim(pod: &Pod) -> bool {
     let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
     volumes
@@ -168,13 +165,16 @@ async fn hosts(
     let Some(name) = claim.spec.as_ref().and_then(|spec| spec.volume_name.clone()) else {
         return Ok(None);
     };
+    Ok(read_volume(client, &name).await?.and_then(|volume| hosts_among(known.state(), &volume)))
+}
+
+/// `None` also if the operator may not read volumes, as one of a single namespace may not.
+pub async fn read_volume(client: &Client, name: &str) -> Result<Option<PersistentVolume>, Error> {
     let volumes: Api<PersistentVolume> = Api::all(client.clone());
-    let volume = match with_timeout("reading a volume", volumes.get_opt(&name)).await {
-        // An operator of one namespace may not have the right.
-        Err(error) if is_refused(&error) => return Ok(None),
-        read => read?,
-    };
-    Ok(volume.and_then(|volume| hosts_among(known.state(), &volume)))
+    match with_timeout("reading a volume", volumes.get_opt(name)).await {
+        Err(error) if is_refused(&error) => Ok(None),
+        read => read,
+    }
 }
 
 fn hosts_among(mut nodes: Vec<Arc<Node>>, volume: &PersistentVolume) -> Option<Vec<Arc<Node>>> {

@@ -48,6 +48,12 @@ pub async fn of_a_leader() -> (LeaderElection, AbortOnDropHandle<()>) {
     (election, server)
 }
 
+/// Leads without any cluster, until the Lease is lost.
+async fn idle(election: &mut LeaderElection) -> Result<()> {
+    let progress = Arc::clone(&election.progress);
+    tokio::select! { lost = election.lost() => lost, never = progress.idle(|| false) => never }
+}
+
 /// The clock of the other replica is two hours behind, or a day ahead.
 #[tokio::test(start_paused = true)]
 async fn only_a_lease_that_is_not_renewed_is_taken_whatever_the_clocks_say() {
@@ -85,7 +91,7 @@ async fn one_of_two_replicas_leads_and_the_other_takes_over_when_it_leaves() {
         (enter(&api_server, "one").await, enter(&api_server, "two").await);
     one.won().await.unwrap();
     tokio::select! {
-        lost = one.lost() => panic!("it has lost the Lease: {lost:?}"),
+        lost = idle(&mut one) => panic!("it has lost the Lease: {lost:?}"),
         won = two.won() => panic!("both have it: {won:?}"),
         () = sleep(LONG) => {}
     }
@@ -136,7 +142,7 @@ async fn a_leader_keeps_a_lease_whose_labels_change() {
             api_server.put(LEASE, lease);
         }
     };
-    tokio::select! { lost = election.lost() => panic!("{lost:?}"), () = labelling => {} }
+    tokio::select! { lost = idle(&mut election) => panic!("{lost:?}"), () = labelling => {} }
 }
 
 #[tokio::test(start_paused = true)]
@@ -145,4 +151,18 @@ async fn a_leader_that_restarts_in_its_pod_leads_again_at_once() {
     let (mut election, _server) = enter(&api_server, "ours").await;
     timeout(Duration::from_secs(1), election.won()).await.unwrap().unwrap();
     assert_eq!(api_server.get(LEASE).unwrap()["spec"]["leaseTransitions"], 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_renewal_says_when_the_operator_last_reported() {
+    let api_server = FakeApiServer::default();
+    let (mut election, _server) = enter(&api_server, "ours").await;
+    election.won().await.unwrap();
+    let reported =
+        || api_server.get(LEASE).unwrap()["metadata"]["annotations"][LAST_REPORT].clone();
+    timeout(RENEWAL * 2, election.lost()).await.unwrap_err();
+    assert_eq!(reported(), Value::Null, "holding the Lease is no work");
+    election.progress.reported();
+    timeout(RENEWAL * 2, election.lost()).await.unwrap_err();
+    assert_eq!(reported(), json!(election.progress.last_report()));
 }

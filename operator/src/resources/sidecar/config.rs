@@ -10,12 +10,11 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use crate::resources::metadata;
 use crate::resources::sidecar::CONFIG_KEY;
 use crate::resources::sidecar::mode::SidecarMode;
-use crate::spec::Effective;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::certificate_names::of_any;
 use crate::spec::modes::recorded;
 use crate::spec::pod_template::hash;
-use crate::spec::provenance;
+use crate::spec::{Effective, provenance};
 
 /// The `ConfigMap` of the cluster's own sidecar, and the hash by which a change restarts the sidecar.
 ///
@@ -115,7 +114,6 @@ fn endpoints(cluster: &Effective, is_recovered: bool) -> Vec<String> {
     std::iter::once(objects::headless_service(name)).chain(for_clients).map(url).collect()
 }
 
-/// etcd's own ID of the cluster, and whether a recovery has changed it.
 fn etcd_cluster_id(object: &Cluster) -> (Option<String>, bool) {
     let Some(status) = &object.status else { return (None, false) };
     let last = status.last_restore.as_ref();

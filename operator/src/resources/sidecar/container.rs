@@ -24,7 +24,6 @@ const HEALTH_PORT: &str = "http";
 pub const COPY: &str = "copy";
 const PROGRAM: &str = "etcd-backup-sidecar";
 
-/// The container.
 pub fn sidecar(mode: &SidecarMode, backup: &ValidatedBackup, image: &str) -> Container {
     Container {
         name: mode.container.into(),

@@ -28,17 +28,14 @@ pub struct RestartTriggers {
     pub config: String,
     /// Version of what it reads from Secrets, if anything.
     pub credentials: Option<String>,
-    /// The operator's release.
     pub release: &'static str,
 }
 
 impl RestartTriggers {
-    /// The triggers of this release.
     pub fn new(config: String, credentials: Option<String>) -> Self {
         Self { config, credentials, release: api::names::release::CURRENT }
     }
 
-    /// The annotations of the pod.
     pub fn annotations(&self) -> BTreeMap<String, String> {
         let config = (annotations::CONFIG_HASH.to_owned(), self.config.clone());
         let credentials = self
@@ -99,7 +96,6 @@ fn template_hash(template: &PodTemplateSpec) -> String {
     hash(&serde_json::to_string(template).unwrap_or_default())
 }
 
-/// The `PriorityClass` of the Deployment's pods.
 pub fn priority_class(deployment: &Deployment) -> Option<&String> {
     deployment.spec.as_ref()?.template.spec.as_ref()?.priority_class_name.as_ref()
 }

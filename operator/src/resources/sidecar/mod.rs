@@ -23,5 +23,4 @@ use crate::resources::sidecar::service::service;
 #[cfg(test)]
 use crate::resources::sidecar::volume::claim;
 
-/// Key of the configuration in the `ConfigMap`.
 pub(crate) const CONFIG_KEY: &str = "config.json";

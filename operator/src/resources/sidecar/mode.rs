@@ -24,21 +24,14 @@ const HOSTNAME_TOPOLOGY: &str = "kubernetes.io/hostname";
 pub struct SidecarMode {
     /// Name of the Deployment, the Service and the `ConfigMap`.
     pub name: String,
-    /// The Secret with the certificate of the server.
     pub tls_secret: String,
-    /// The `PersistentVolumeClaim` of the backups, if they are on a volume.
     pub claim: String,
-    /// Labels of the pod.
     pub labels: BTreeMap<String, String>,
-    /// What Deployment and Service select.
     pub selector: BTreeMap<String, String>,
-    /// Name of the container.
     pub container: &'static str,
-    /// Arguments of the program.
     pub args: &'static [&'static str],
     /// The time over which scheduled backups are spread.
     pub spread: Option<jiff::SignedDuration>,
-    /// The proxy for buckets.
     pub proxy: Option<StoreProxy>,
     /// The Secret with its URL, if that has a login.
     pub proxy_secret: String,
@@ -58,7 +51,6 @@ pub struct SidecarMode {
 
 /// A Secret that backups include if it exists.
 pub struct IncludedSecret {
-    /// Its name.
     pub name: String,
     /// Its entries, each with the name of its attachment.
     pub entries: Vec<(String, String)>,
@@ -77,7 +69,6 @@ impl IncludedSecret {
 
 /// The volume that a restore server reads.
 pub struct SourceVolume<'a> {
-    /// Its `PersistentVolumeClaim`.
     pub claim: &'a str,
     /// The cluster whose backups are on it.
     pub cluster: &'a str,
@@ -86,7 +77,6 @@ pub struct SourceVolume<'a> {
 }
 
 impl SidecarMode {
-    /// The cluster's own sidecar.
     pub fn backup(cluster: &Effective) -> Self {
         let (name, uid) = (&cluster.name.name, &cluster.uid);
         Self {

@@ -15,7 +15,6 @@ const FILES: [(&str, &str); 3] = [
     ("credentials.json", "GOOGLE_APPLICATION_CREDENTIALS"),
 ];
 
-/// The prefix of the copy's variables.
 pub const COPY_PREFIX: &str = "COPY_";
 const NO_NODE_ROLE: &str = "AWS_EC2_METADATA_DISABLED";
 
@@ -103,7 +102,6 @@ fn of_secret(secret: &str, items: Vec<KeyToPath>) -> VolumeProjection {
     }
 }
 
-/// The last part of a path.
 pub fn name(path: &str) -> &str {
     path.rsplit_once('/').map_or(path, |(_, name)| name)
 }

@@ -10,7 +10,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use crate::spec::Effective;
 use crate::spec::backup::BackupVolume;
 
-/// The `PersistentVolumeClaim` for a volume of that size.
 pub fn claim(cluster: &Effective, volume: &BackupVolume) -> PersistentVolumeClaim {
     let storage = Quantity(format!("{}Mi", volume.mebibytes));
     PersistentVolumeClaim {

@@ -22,7 +22,6 @@ const TLS_KEYS: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
 /// Keys of a Secret with a user of etcd.
 const USER_KEYS: [&str; 2] = ["username", "password"];
 
-/// The mounts of the containers.
 pub fn mounts(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<VolumeMount> {
     let mut mounts = vec![VolumeMount {
         name: SETTINGS.into(),
@@ -137,7 +136,6 @@ fn secret(from: String, keys: &[&str], folder: &str, optional: Option<bool>) -> 
     }
 }
 
-/// The folder of a path.
 fn folder(path: &str) -> &str {
     path.rsplit_once('/').map_or(path, |(folder, _)| folder)
 }

@@ -3,12 +3,12 @@
 use api::decisions::recoverability::{
     Case, Gap, LOG_DELAY, Members, Recoverability, Rule, Writer, judge,
 };
-use api::names::condition::{AVAILABLE, reason, status};
+use api::names::condition::{BACKUP_HEALTHY, status::FALSE};
+use api::names::reason::Reason;
 use api::resources::spec::BackupPolicy;
-use api::resources::status::{BackupServiceStatus, ClusterStatus, Phase};
+use api::resources::status::{BackupServiceStatus, ClusterStatus, Phase, Problem};
 use api::sidecar_protocol::Report;
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::change_log::has_just_returned;
 use super::{failure, proof};
@@ -22,7 +22,7 @@ pub(super) fn verdict(
     policy: &BackupPolicy,
     state: &BackupState,
     after: &ClusterStatus,
-    old: Option<&Condition>,
+    before: &ClusterStatus,
     now: Timestamp,
 ) -> Recoverability {
     let known = after.backup_service_status.as_ref();
@@ -32,23 +32,23 @@ pub(super) fn verdict(
     if let Some(copy) = &mut report.copy {
         copy.behind_since = known.and_then(|it| Some(it.copy.as_ref()?.behind_since.as_ref()?.0));
     }
+    let old = before.problem_of(BACKUP_HEALTHY);
     let members = members(after, old, now);
     let mut facts = proof::facts(after, policy.suspend);
     facts.known = obstacles(state, members, now);
     if let Some(why) = policy.copy.as_ref().and_then(|copy| store_names::check_copy(copy).err()) {
-        let mut gap = Gap::new(Rule::Stores, reason::INVALID_POLICY, why);
+        let mut gap = Gap::new(Rule::Stores, Reason::InvalidPolicy.name(), why);
         gap.is_reported = true;
         facts.known.push(gap);
     }
     let last_success = known.and_then(|known| known.last_success.as_ref()).map(|time| time.0);
     let is_due = !policy.suspend && !matches!(members, Members::Hibernated { .. });
-    let since = last_success.max(old.and_then(|old| awaited_since(old, now))).filter(|_| is_due);
+    let since = last_success.max(awaited_since(before, now)).filter(|_| is_due);
     let deadline = since.and_then(|since| schedule::deadline(policy, since, state.spread));
     // A valid policy is all the evidence that `InvalidPolicy` needs.
-    let settled = [reason::NO_BACKUP_YET, reason::INVALID_POLICY];
     let problem =
-        old.filter(|old| old.status != status::TRUE && !settled.contains(&old.reason.as_str()));
-    let (writer, before) = (Writer::Sidecar(members), problem.map(|old| old.reason.as_str()));
+        old.filter(|old| ![Reason::NoBackupYet, Reason::InvalidPolicy].contains(&old.reason));
+    let (writer, before) = (Writer::Sidecar(members), problem.map(|old| old.reason.name()));
     judge(Case { report: &report, policy, facts, writer, last_success, deadline, before }, now)
 }
 
@@ -60,16 +60,17 @@ pub fn deadline(state: &BackupState, known: Option<&BackupServiceStatus>) -> Opt
 }
 
 /// The first backup, and the first after a suspension, get as much time as any other.
-fn awaited_since(old: &Condition, now: Timestamp) -> Option<Timestamp> {
-    match old.reason.as_str() {
-        reason::SUSPENDED | reason::HIBERNATED => Some(now),
-        reason::NO_BACKUP_YET => Some(old.last_transition_time.0),
-        reason::BACKUP_TOO_OLD => Some(Timestamp::UNIX_EPOCH),
+fn awaited_since(before: &ClusterStatus, now: Timestamp) -> Option<Timestamp> {
+    let was_suspended = before.backup_service_status.as_ref().is_some_and(|it| it.suspended);
+    match before.problem_of(BACKUP_HEALTHY).map(|it| it.reason) {
+        _ if before.problem(Reason::BackupTooOld).is_some() => Some(Timestamp::UNIX_EPOCH),
+        None | Some(Reason::NoBackupYet) if was_suspended => Some(now),
+        Some(Reason::NoBackupYet) => before.changed(BACKUP_HEALTHY),
         _ => None,
     }
 }
 
-fn members(cluster: &ClusterStatus, old: Option<&Condition>, now: Timestamp) -> Members {
+fn members(cluster: &ClusterStatus, old: Option<&Problem>, now: Timestamp) -> Members {
     if cluster.phase == Some(Phase::Hibernated) {
         return Members::Hibernated { has_data: cluster.served };
     }
@@ -79,14 +80,11 @@ fn members(cluster: &ClusterStatus, old: Option<&Condition>, now: Timestamp) -> 
         .as_ref()
         .is_some_and(|last| now.duration_since(last.time.0).abs() < LOG_DELAY);
     let is_given_up = cluster.restore.is_none()
-        && cluster
-            .conditions
-            .iter()
-            .any(|it| it.type_ == AVAILABLE && it.reason == reason::RESTORING);
+        && cluster.problem(Reason::Restoring).is_some_and(Problem::stops_etcd);
     let is_stopped = is_given_up
         || is_restored
         || cluster.hibernation.as_ref().is_some_and(|it| it.ending || cluster.restore.is_some());
-    let was_healthy = old.is_some_and(|condition| condition.status != status::FALSE);
+    let was_healthy = old.is_none_or(|problem| problem.status() != FALSE);
     if was_healthy && (is_stopped || has_just_returned(cluster, now)) {
         Members::Returning
     } else {
@@ -108,7 +106,7 @@ fn obstacles(state: &BackupState, members: Members, now: Timestamp) -> Vec<Gap> 
     let refusal = state.refusal.as_ref().map(|words| {
         let message =
             format!("Kubernetes refuses to create the pod of the backup sidecar: {words}");
-        gap(reason::FAILED_CREATE, message, true)
+        gap(Reason::SidecarNotCreated.name(), message, true)
     });
     let is_needed = members != Members::Hibernated { has_data: false };
     let silence = state.seen.unreachable.as_ref().filter(|_| is_needed).map(|it| {
@@ -118,7 +116,7 @@ fn obstacles(state: &BackupState, members: Members, now: Timestamp) -> Vec<Gap> 
             it.since, it.why
         );
         let is_reported = state.stranded.is_some() || now.duration_since(it.since) > SILENCE;
-        gap(reason::SIDECAR_UNREACHABLE, message, is_reported)
+        gap(Reason::SidecarUnreachable.name(), message, is_reported)
     });
     [error, refusal, silence].into_iter().flatten().collect()
 }

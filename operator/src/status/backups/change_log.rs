@@ -19,13 +19,17 @@ pub(super) fn status(
     let since = report.since.map(seconds);
     let until = report.until.map(seconds).or_else(|| before?.until.clone());
     let until = until.filter(|_| report.problem.is_some());
-    ChangeLogStatus { since, until, holes: report.holes.iter().map(hole).collect() }
+    ChangeLogStatus {
+        since,
+        restorable: None,
+        until,
+        holes: report.holes.iter().map(hole).collect(),
+    }
 }
 
 /// A warning for a user whose repair would replace the sidecar's pod.
 pub(super) fn queue_note(report: &ChangeLogReport) -> Option<&'static str> {
-    let note = "do not delete the sidecar's pod or change spec.backup, because its queue may have changes that etcd \
-                can no longer resend; repair the store, or put a working key into the same Secret";
+    let note = "keep the sidecar's pod and spec.backup as they are, or queued changes may be lost";
     (report.waiting > 0 && report.problem.is_some()).then_some(note)
 }
 
@@ -41,6 +45,9 @@ fn hole(hole: &LogHole) -> LogHoleStatus {
 
 /// Whether etcd has served for so short a time that no change can be late yet, as after a hibernation.
 pub(crate) fn has_just_returned(status: &ClusterStatus, now: Timestamp) -> bool {
-    let available = status.conditions.iter().find(|it| it.type_ == AVAILABLE && it.status == TRUE);
-    available.is_some_and(|it| now.duration_since(it.last_transition_time.0).abs() < LOG_DELAY)
+    // In a draft, the condition is still the last one.
+    let was_down = status.conditions.iter().any(|it| it.type_ == AVAILABLE && it.status != TRUE);
+    status.serves()
+        && (was_down
+            || status.changed(AVAILABLE).is_some_and(|it| now.duration_since(it).abs() < LOG_DELAY))
 }

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::tests::{reconciled, reported};
-use super::{event, with_backups};
+use super::{event, tests::with_backups};
 use crate::sidecar::state::BackupState;
 use crate::sidecar::watch::SidecarReport;
 
@@ -38,7 +38,7 @@ fn each_loss_has_one_event_and_is_unhealthy_until_a_backup_is_stored() {
         ("25T11:00:01", lost("24T11:00:00", true), ("BackedUp", false, None)),
     ] {
         let (condition, after) = reconciled(&before, &seen(time, report), at(time));
-        let is_named = condition.message.contains("3 backups disappeared");
+        let is_named = after.problems.iter().any(|it| it.message.contains("3 backups disappeared"));
         let event = event(&before, &after).map(|event| event.reason);
         assert_eq!((condition.reason.as_str(), is_named, event), expected, "{time}");
         before = after;

@@ -1,10 +1,9 @@
 //! Gives the proof what only the Cluster's status knows. Pure.
 
 use api::decisions::recoverability::{Facts, Gap, Reported, Rule, unsaved_users};
-use api::names::condition::{self, reason, status};
+use api::names::reason::Reason;
 use api::resources::status::ClusterStatus;
 use api::sidecar_protocol::{Report, StoreState};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 /// Raises the stored revision. Only a user's deletion lowers it, so a restarted sidecar cannot hide a loss.
 pub(super) fn note_stored(after: &mut ClusterStatus, report: &Report) {
@@ -29,13 +28,11 @@ pub(super) fn note_stored(after: &mut ClusterStatus, report: &Report) {
 /// What this status contributes to the proof.
 pub fn facts(cluster: &ClusterStatus, is_suspended: bool) -> Facts {
     let records = cluster.records();
-    let is_available =
-        |it: &Condition| it.type_ == condition::AVAILABLE && it.status == status::TRUE;
     let restored = cluster.last_restore.as_ref().map(|last| last.time.0);
     let recent = cluster.backup_service_status.as_ref().and_then(|it| it.recent_backup.as_ref());
     Facts {
         is_suspended,
-        is_down: cluster.restore.is_some() || !cluster.conditions.iter().any(is_available),
+        is_down: cluster.restore.is_some() || !cluster.serves(),
         serving: cluster.cluster_id.clone().map(|id| (id, restored.unwrap_or_default())),
         credentials_changed: records.credentials.and_then(|it| it.changed).map(|time| time.0),
         reported: records.stored_revision.map(|revision| Reported {
@@ -54,5 +51,5 @@ pub(super) fn pending(report: &Report) -> Option<String> {
 /// Whether the gap refutes that every moment up to now can be restored. A log that is merely behind says where it ends.
 pub(super) fn breaks_range(gap: &Gap) -> bool {
     matches!(gap.rule, Rule::History | Rule::Reported | Rule::Objects)
-        || gap.rule == Rule::Keys && gap.problem.reason == reason::NOT_RECOVERABLE
+        || gap.rule == Rule::Keys && gap.problem.reason == Reason::NotRecoverable.name()
 }

@@ -6,8 +6,7 @@ use api::resources::status::{ClusterStatus, Phase};
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
-use super::tests::reported;
-use super::with_backups;
+use super::tests::{reported, with_backups};
 use crate::sidecar::state::DesiredBackup;
 use crate::sidecar::watch::SidecarReport;
 use crate::status::credentials::with_fingerprint;
@@ -35,6 +34,7 @@ fn reconcile(status: &mut ClusterStatus, report: Value, minute: i64) -> &str {
     }
     let mut after = status.clone();
     after.conditions.clear();
+    after.problems.clear();
     *status = with_backups(after, status, &state, at(minute));
     &status.conditions[0].reason
 }
@@ -45,10 +45,11 @@ fn a_restart_hides_no_loss_of_what_was_reported_as_stored() {
     for left in [None, Some(3)] {
         for (phase, well) in [(Phase::Running, "Suspended"), (Phase::Hibernated, "Hibernated")] {
             let mut status = ClusterStatus { phase: Some(phase), ..ClusterStatus::default() };
+            let empty = if phase == Phase::Running { "NoBackupYet" } else { well };
             for (report, minute, expected) in [
-                (found(None, 0), 5, well),
+                (found(None, 0), 5, empty),
                 (found(Some(26), 0), 6, well),
-                (found(left, 10), 11, well),
+                (found(left, 10), 11, left.map_or(empty, |_| well)),
                 (found(left, 10), 12, "NotRecoverable"),
                 (Value::Null, 13, "NotRecoverable"),
                 (found(left, 14), 14, "NotRecoverable"),
@@ -60,7 +61,7 @@ fn a_restart_hides_no_loss_of_what_was_reported_as_stored() {
                     "{left:?} at {minute}"
                 );
                 let log = status.backup_service_status.clone().unwrap().change_log.unwrap();
-                assert_eq!(log.since.is_some(), expected == well);
+                assert_eq!(log.since.is_some(), expected != "NotRecoverable");
             }
         }
     }
@@ -75,7 +76,8 @@ fn a_deletion_by_the_user_a_report_without_evidence_and_a_status_without_records
         let mut status = ClusterStatus::default();
         reconcile(&mut status, found(Some(26), 0), 0);
         status.records.take_if(|_| lacks_records);
-        assert_eq!(reconcile(&mut status, report, 10), "Suspended");
+        let expected = if report == json!({}) { "NoBackupYet" } else { "Suspended" };
+        assert_eq!(reconcile(&mut status, report, 10), expected);
     }
 }
 

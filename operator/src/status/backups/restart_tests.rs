@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
 use super::tests::reported;
-use super::{event, key_drop, with_backups};
+use super::{event, key_drop, tests::with_backups};
 use crate::error::Error;
 use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::sidecar::watch::{SidecarReport, Unreachable};
@@ -117,7 +117,7 @@ fn causes(started: i64) -> Vec<(&'static str, BackupState)> {
 
 /// Returns the reason.
 fn reconcile(status: &mut ClusterStatus, state: &BackupState, now: i64) -> String {
-    let mut after = status.clone();
+    let mut after = ClusterStatus { problems: Vec::new(), served: true, ..status.clone() };
     let available = json!([{"type": "Available", "status": "True", "reason": "", "message": "", "lastTransitionTime": at(-999)}]);
     after.conditions = from_value(available).unwrap();
     *status = with_backups(after, status, state, at(now));
@@ -307,8 +307,7 @@ fn a_queue_is_warned_of_and_the_end_of_the_log_outlasts_its_loss() {
     let with = |log: Value| state(merged(checked(0), &json!({"log": log})));
     let mut status = healthy();
     reconcile(&mut status, &with(json!({"problem": "refused", "waiting": 9})), 100);
-    assert!(status.conditions[0].message.contains("not delete the sidecar's pod"));
-    assert!(status.conditions[0].message.contains("put a working key into the same Secret"));
+    assert!(status.conditions[0].message.contains("keep the sidecar's pod"));
     let restarted = with(json!({"problem": "refused", "until": null}));
     assert_eq!(reconcile(&mut status, &restarted, 110), "LogBehind");
     assert_eq!(status.backup_service_status.unwrap().change_log.unwrap().until.unwrap().0, at(0));

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use api::decisions::render::warnings;
 use api::resources::Cluster;
 use api::sidecar_protocol::{Failing, SidecarStatus};
 use jiff::SignedDuration;
@@ -83,6 +84,17 @@ fn good(last: &str) -> SidecarStatus {
     }
 }
 
+pub fn with_backups(
+    after: ClusterStatus,
+    before: &ClusterStatus,
+    state: &BackupState,
+    now: Timestamp,
+) -> ClusterStatus {
+    crate::status::tests::reconciled::rendered(after, before, now, |draft| {
+        find(draft, before, state, now);
+    })
+}
+
 /// The condition after a reconcile, and the status with it.
 pub fn reconciled(
     before: &ClusterStatus,
@@ -113,11 +125,12 @@ fn a_backup_that_is_too_old_is_reported_with_the_reason() {
     status.failing = Some(Failing {
         since: at("2026-11-24T07:00:00Z"),
         attempts: 9,
-        reason: "StoreUnavailable".into(),
+        reason: "Unavailable".into(),
         message: "the bucket is gone".into(),
     });
-    let condition = first(&state(Some(status)));
-    assert_eq!((condition.status.as_str(), condition.reason.as_str()), ("False", "BackupTooOld"));
+    let (condition, after) = reconciled(&ClusterStatus::default(), &state(Some(status)), now());
+    assert_eq!((condition.status.as_str(), condition.reason.as_str()), ("False", "Unavailable"));
+    assert!(after.problem(Reason::BackupTooOld).unwrap().follows);
     assert!(condition.message.contains("the bucket is gone"), "{}", condition.message);
 }
 
@@ -135,7 +148,7 @@ fn one_failed_attempt_is_nothing_and_two_are_reported() {
     };
     assert_eq!(failing(1).status, "True");
     let reported = failing(2);
-    assert_eq!((reported.status.as_str(), reported.reason.as_str()), ("False", "storedenied"));
+    assert_eq!((reported.status.as_str(), reported.reason.as_str()), ("False", "BackupFailed"));
     assert!(
         reported
             .message
@@ -144,7 +157,7 @@ fn one_failed_attempt_is_nothing_and_two_are_reported() {
 }
 
 #[test]
-fn a_url_as_the_bucket_of_the_copy_is_reported_beside_the_last_backup() {
+fn a_url_as_the_bucket_of_the_copy_is_reported() {
     let mut wanted = backup();
     let copy = json!({"s3": {"bucket": "s3://far/"}});
     wanted.policy.copy = Some(serde_json::from_value(copy).unwrap());
@@ -152,7 +165,6 @@ fn a_url_as_the_bucket_of_the_copy_is_reported_beside_the_last_backup() {
     let found = first(&BackupState { wanted, ..state(Some(good("2026-11-24T09:30:00Z"))) });
     assert_eq!((found.status.as_str(), found.reason.as_str()), ("False", "InvalidPolicy"));
     assert!(found.message.starts_with("spec.backup.copy.s3.bucket is a URL: give only the name"));
-    assert!(found.message.ends_with("2026-11-24T09:30:00Z"), "{found:?}");
 }
 
 #[test]
@@ -176,16 +188,7 @@ fn a_sidecar_whose_pod_is_refused_is_reported_at_once_in_the_words_of_kubernetes
     let refused = |seen| BackupState { refusal: Some(words.into()), ..seen };
     let never = first(&refused(state(None)));
     assert_eq!((never.status.as_str(), never.reason.as_str()), ("False", "FailedCreate"));
-    assert!(
-        never.message.contains(words) && never.message.ends_with("no backup has been stored yet")
-    );
-    let (_, healthy) =
-        reconciled(&ClusterStatus::default(), &state(Some(good("2026-11-24T09:30:00Z"))), now());
-    let (later, _) = reconciled(&healthy, &refused(state(None)), now());
-    assert!(
-        later.message.ends_with("the last good backup is from 2026-11-24T09:30:00Z"),
-        "{later:?}"
-    );
+    assert!(never.message.ends_with(words), "{never:?}");
 }
 
 #[test]
@@ -259,7 +262,7 @@ fn while_suspended_no_age_is_too_high_and_the_first_backup_afterwards_has_its_ti
     assert!(condition.message.ends_with("the last good backup is from 2026-11-20T10:00:00Z"));
     let service = before.backup_service_status.as_ref();
     assert!(service.unwrap().suspended && deadline(&suspended, service).is_none());
-    assert_eq!(first(&with(true, SidecarStatus::default())).reason, "Suspended");
+    assert_eq!(first(&with(true, SidecarStatus::default())).reason, "NoBackupYet");
 
     let mut before = before;
     for (time, expected) in [
@@ -306,7 +309,7 @@ fn without_a_policy_nothing_is_said() {
         reconciled(&ClusterStatus::default(), &state(Some(good("2026-11-24T09:30:00Z"))), now());
     let nothing = BackupState { wanted: DesiredBackup::Nothing, ..state(None) };
     let mut after = with_backups(ClusterStatus::default(), &before, &nothing, now());
-    assert_eq!(json!(after.records.take()), json!({}));
+    assert_eq!(json!(after.records.take()), json!({"lease": "operator/etcd-operator"}));
     assert_eq!(after, ClusterStatus::default());
 }
 
@@ -316,8 +319,8 @@ fn a_problem_is_reported_once_and_so_is_its_end() {
         reconciled(&ClusterStatus::default(), &state(Some(good("2026-11-24T09:30:00Z"))), now());
     assert_eq!(event(&ClusterStatus::default(), &healthy), None, "a good start is no news");
     let (_, old) = reconciled(&healthy, &state(None), at("2026-11-24T13:00:00Z"));
-    assert_eq!(event(&healthy, &old).unwrap().reason, "BackupUnhealthy");
-    assert_eq!(event(&old, &old), None);
+    assert_eq!(warnings(&healthy, &old)[0].0, "BackupUnhealthy");
+    assert_eq!((warnings(&old, &old), event(&old, &old)), (vec![], None));
     assert_eq!(event(&old, &healthy).unwrap().reason, "BackupHealthy");
 }
 
@@ -383,7 +386,7 @@ fn the_log_is_not_behind_for_the_time_of_a_hibernation() {
     };
     let seen = with(report.clone());
     let (_, unhealthy) = reconciled(&healthy, &seen, now());
-    let serving_since = |time: &str| json!({"conditions": [{"type": "Available", "status": "True", "reason": "", "message": "", "lastTransitionTime": time}]});
+    let serving_since = |time: &str| json!({"served": true, "conditions": [{"type": "Available", "status": "True", "reason": "", "message": "", "lastTransitionTime": time}]});
     let restored_at = |time: &str| {
         let backup = crate::observe::state::fixture::pinned("u-1", "b");
         json!({"lastRestore": {"cause": "Recovery", "revision": 5, "time": time, "backup": backup}})

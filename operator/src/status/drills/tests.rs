@@ -149,3 +149,14 @@ fn a_drill_of_the_previous_store_proves_nothing() {
         assert_eq!((after.conditions[0].reason.as_str(), after.drills.len()), ("NoDrillYet", 0));
     }
 }
+
+fn with_drills(
+    after: ClusterStatus,
+    before: &ClusterStatus,
+    state: &DrillState,
+    now: Timestamp,
+) -> ClusterStatus {
+    crate::status::tests::reconciled::rendered(after, before, now, |draft| {
+        find(draft, before, state, now);
+    })
+}

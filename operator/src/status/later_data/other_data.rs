@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use api::decisions::render::Draft;
 use api::names::annotations::DECLINE_DATA;
-use api::names::condition::{LATER_DATA, reason};
+use api::names::condition::LATER_DATA;
+use api::names::reason::Reason;
 use api::resources::Cluster;
-use api::resources::status::{ClusterStatus, Question};
+use api::resources::status::Problem;
 use api::sidecar_protocol::provenance::Data;
 use kube::ResourceExt;
 
+use crate::observe::backups::later_data::LaterData;
 use crate::spec::{provenance, question};
 
 /// Keeps the status small. The others are named once these are declined.
@@ -16,47 +19,38 @@ const MOST_NAMED: usize = 8;
 const DECLINED: &str =
     "you have declined it, and the next backup records that; take one if this lasts";
 
-/// The message of the condition and its question, if there is other data. Without an answer of the sidecar, the last
-/// ones stay.
-pub(super) fn report(
-    cluster: &Cluster,
-    found: Option<&[Data]>,
-) -> Option<(String, Option<Question>)> {
-    let Some(found) = found else {
-        let mut conditions = cluster.status.as_ref()?.conditions.iter();
-        let last =
-            conditions.find(|it| it.type_ == LATER_DATA && it.reason == reason::OTHER_DATA)?;
-        if is_just_declined(cluster) {
-            return Some((
+/// Without an answer of the sidecar, the last problem stays.
+pub(super) fn find(draft: &mut Draft, cluster: &Cluster, found: &LaterData) {
+    let before = cluster.status.clone().unwrap_or_default();
+    match (&found.other_data, before.problem(Reason::OtherData)) {
+        (Some(data), _) if data.is_empty() => {}
+        // One answer must also cover what only a rebuild by command would meet.
+        (Some(data), _) => draft.add(other_data(
+            cluster,
+            found.obstacles(cluster).unwrap_or(data),
+            Reason::OtherData,
+        )),
+        (None, Some(_)) if is_just_declined(cluster) => {
+            draft.add([Problem::new(
+                Reason::OtherData,
                 format!("another cluster of this name has stored data; {DECLINED}"),
-                None,
-            ));
+            )]);
         }
-        return Some((last.message.clone(), last_question(cluster, reason::OTHER_DATA)));
-    };
-    Some((
-        other_data_message(cluster, found)?,
-        decline_question(cluster, found, reason::OTHER_DATA),
-    ))
+        (None, Some(_)) => draft.keep(&before, LATER_DATA),
+        (None, None) => {}
+    }
 }
 
-/// Names data that keeps a rebuild from restoring this cluster, and the remedy. `None` if there is none.
-pub fn other_data_message(cluster: &Cluster, found: &[Data]) -> Option<String> {
+/// Names data that keeps a rebuild from restoring this cluster, and asks whether rebuilds may do without it.
+pub fn other_data(cluster: &Cluster, found: &[Data], reason: Reason) -> Option<Problem> {
     let open = undeclined(cluster, found);
-    let Some(first) = open.first() else {
-        return Some(format!("{}; {DECLINED}", problem(found.first()?)));
+    let Some(problem) = open.first().map(problem) else {
+        return Some(Problem::new(reason, format!("{}; {DECLINED}", problem(found.first()?))));
     };
-    let command = question::command(cluster);
-    Some(format!(
-        "{}: if this cluster is the real one, stop the other and run {command}",
-        problem(first)
-    ))
-}
-
-/// Asks whether rebuilds may do without this data. `None` if it is all declined.
-pub fn decline_question(cluster: &Cluster, found: &[Data], reason: &str) -> Option<Question> {
-    let open = undeclined(cluster, found);
-    let problem = problem(open.first()?);
+    let message = format!(
+        "{problem}: if this cluster is the real one, stop the other and run {}",
+        question::command(cluster)
+    );
     // The answer overwrites the annotation, so it must repeat the present entries.
     let mut highest = BTreeMap::new();
     for Data { uid, revision } in provenance::declined(cluster).into_iter().chain(open.clone()) {
@@ -74,33 +68,13 @@ pub fn decline_question(cluster: &Cluster, found: &[Data], reason: &str) -> Opti
         "from its next backup on, a rebuild restores this cluster without asking".into(),
         format!("in a rebuild, the writes of {}", others.join(" and of ")),
     );
-    Some(question::question(reason, problem, vec![decline]))
-}
-
-/// The question in the Cluster's status, for a condition with this reason that stays as it is.
-pub fn last_question(cluster: &Cluster, reason: &str) -> Option<Question> {
-    let mut last = question::published(cluster, DECLINE_DATA)?.clone();
-    last.reason = reason.into();
-    Some(last)
+    Some(Problem::new(reason, message).asking(Some(question::question(problem, vec![decline]))))
 }
 
 /// Whether the user has answered since the status was written, so that its messages are out of date.
 pub fn is_just_declined(cluster: &Cluster) -> bool {
     question::published(cluster, DECLINE_DATA)
         .is_some_and(|it| it.is_answered(cluster.annotations()))
-}
-
-/// Adds a question from this module. Two conditions may ask it, and the second one covers all data of the first.
-pub fn ask_to_decline(status: &mut ClusterStatus, asked: Option<Question>) {
-    let Some(mut asked) = asked else { return };
-    let questions = &mut status.records_mut().questions;
-    match questions.iter_mut().find(|it| question::sets(it, DECLINE_DATA)) {
-        Some(first) => {
-            asked.reason.clone_from(&first.reason);
-            *first = asked;
-        }
-        None => questions.push(asked),
-    }
 }
 
 fn problem(Data { uid, revision }: &Data) -> String {

@@ -1,3 +1,4 @@
+use api::resources::status::ClusterStatus;
 use api::sidecar_protocol::later_data::Origin;
 use serde_json::{Value, json};
 
@@ -22,12 +23,11 @@ fn status_of(cluster: &mut Cluster) -> &mut ClusterStatus {
 /// One reconcile, in which the members are at this revision. Returns whether it had an Event.
 fn reconcile_at(cluster: &mut Cluster, revision: Option<i64>, found: &LaterData) -> bool {
     let before = cluster.status.clone().unwrap();
-    let mut after = before.clone();
-    after.conditions.clear();
-    after.records_mut().questions.clear();
-    let now = TIME.parse().unwrap();
-    let after = with_later_data(after, cluster, before.served, revision, found, now);
-    let has_event = event(&before, &after).is_some();
+    let after = ClusterStatus { conditions: Vec::new(), problems: Vec::new(), ..before.clone() };
+    let part = |draft: &mut Draft| find(draft, cluster, before.served, revision, found);
+    let after =
+        crate::status::tests::reconciled::rendered(after, &before, TIME.parse().unwrap(), part);
+    let has_event = !api::decisions::render::warnings(&before, &after).is_empty();
     cluster.status = Some(after);
     has_event
 }
@@ -124,14 +124,14 @@ fn a_cluster_on_old_volumes_names_the_copy_until_its_own_uid_acknowledges_that()
     let message = message_of(&cluster).to_owned();
     assert!(message.starts_with("this cluster took over volumes"), "{message}");
     assert!(message.len() < crate::k8s::events::LONGEST_NOTE, "{message}");
-    let request: EtcdRestore = serde_json::from_str(message.split('\'').nth(1).unwrap()).unwrap();
-    let location = request.spec.location.unwrap();
-    assert_eq!((location.uid.as_deref(), location.pv), (Some("old"), None));
-    assert_eq!(location.s3.unwrap().bucket.as_deref(), Some("far"));
+    assert!(
+        message.contains("`kubectl etcd restore kv -n shop --uid old --from-copy`"),
+        "{message}"
+    );
 
     let key = annotations::IGNORE_LATER_DATA;
     assert!(message.contains("`kubectl etcd resolve kv -n shop`"), "{message}");
-    let lost = "the stored writes of the cluster with UID old up to revision 23";
+    let lost = "the stored writes of the cluster (UID old, revision 23 or later)";
     let choices = [(json!({key: "new"}), lost.to_owned())];
     assert_eq!(choices_of(&cluster), choices);
     assert_names_old(&cluster);
@@ -179,7 +179,7 @@ fn volumes_are_compared_by_their_first_revision() {
     assert_eq!((origin.cluster_uid.as_deref(), origin.revision), (Some("old"), 2));
     let found = answer(&cluster, later_in("first"));
     reconcile(&mut cluster, &found);
-    assert!(message_of(&cluster).contains(r#""pv":{"claimName":"kv-pvc"}"#));
+    assert!(message_of(&cluster).contains("--uid old`"));
 }
 
 #[test]
@@ -210,12 +210,9 @@ fn a_cluster_that_starts_empty_is_not_compared_again() {
     }
 }
 
-/// A stored status may lack the records, so the message must give the same.
 fn assert_names_old(cluster: &Cluster) {
-    let mut status = cluster.status.clone().unwrap();
-    let recorded = status.records.take().unwrap().later_data;
+    let recorded = cluster.status.as_ref().unwrap().records().later_data;
     assert_eq!(json!(recorded), json!({"clusterUid": "old", "revision": 23}));
-    assert_eq!(status.records().later_data, recorded);
 }
 
 #[test]

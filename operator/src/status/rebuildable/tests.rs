@@ -5,6 +5,9 @@ use api::sidecar_protocol::provenance::Data;
 use api::sidecar_protocol::{BackupList, SidecarStatus};
 use serde_json::{Value, from_value, json};
 
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
 use super::*;
 use crate::observe::state::fixture;
 use crate::sidecar::watch::SidecarReport;
@@ -24,7 +27,7 @@ fn backups(has_authentication: bool) -> [StoredBackup; 1] {
 /// A cluster that has served without TLS, unless its spec has some.
 fn state(spec: &Value, status: &Value) -> ClusterState {
     let mut status = status.clone();
-    status["nextMember"] = json!(1);
+    (status["nextMember"], status["observedGeneration"]) = (json!(1), json!(5));
     fixture::state(spec, &status)
 }
 
@@ -45,7 +48,7 @@ fn with_secrets() -> Value {
 }
 
 /// What a reconcile has found besides the spec.
-struct Inputs {
+struct Found {
     status: Value,
     report: Report,
     listed: Option<Vec<StoredBackup>>,
@@ -54,7 +57,7 @@ struct Inputs {
     later: LaterData,
 }
 
-impl Inputs {
+impl Found {
     fn healthy() -> Self {
         let recent = json!({"creationTime": TIME, "size": 1, "version": "3.6.16", "timeTookInSecond": 1, "id": "b", "revision": 9});
         let service = json!({"backups": 1, "backupSize": 1, "recentBackup": recent});
@@ -129,8 +132,11 @@ fn condition(
     health: &str,
     listed: Option<&[StoredBackup]>,
 ) -> Option<Condition> {
-    let mut found = Inputs { listed: listed.map(<[_]>::to_vec), ..Inputs::healthy() };
+    let mut found = Found { listed: listed.map(<[_]>::to_vec), ..Found::healthy() };
     found.status["conditions"][0]["status"] = json!(health);
+    if health == "Unknown" {
+        found.status["conditions"][0]["reason"] = json!("SidecarUnreachable");
+    }
     found.condition(current)
 }
 
@@ -144,7 +150,7 @@ fn faults_make_the_condition_false_and_steps_are_named() {
         "leastSecure": "Secure", "mostSecure": "Secure", "newMembers": "Secure", "hasVolumes": false, "hasStorageClass": false,
     }}});
     for (spec, has_authentication, status, words) in [
-        (json!({}), false, "True", "not the one in Git"),
+        (json!({}), false, "True", "from its live spec"),
         (json!({"auth": auth}), true, "False", "kv-root"),
         (
             json!({"auth": auth, "backup": escrow}),
@@ -179,7 +185,7 @@ fn nothing_is_promised_without_a_healthy_backup_and_a_restart_changes_nothing() 
 #[test]
 fn a_restart_changes_nothing_while_the_search_for_other_clusters_is_under_way() {
     for rivals in [Vec::new(), vec![Data { uid: "u-2".into(), revision: 12 }]] {
-        let mut found = Inputs::healthy();
+        let mut found = Found::healthy();
         found.later.export_obstacles = Some(rivals);
         let before = found.after(&state(&with_secrets(), &json!({})));
         let current = state(&with_secrets(), &json!(before));
@@ -192,13 +198,13 @@ fn a_restart_changes_nothing_while_the_search_for_other_clusters_is_under_way() 
 
 #[test]
 fn each_doubt_alone_withholds_the_promise() {
-    let is_withheld = |words: &str, change: fn(&mut Inputs)| {
-        let mut found = Inputs::healthy();
+    let is_withheld = |words: &str, change: fn(&mut Found)| {
+        let mut found = Found::healthy();
         change(&mut found);
         found.says("Unknown", words);
     };
     is_withheld("drill", |it| it.add("RestoreProven", "False", "DrillFailed"));
-    is_withheld("LaterData", |it| it.add("LaterData", "True", "LaterBackups"));
+    is_withheld("newer data", |it| it.add("LaterData", "True", "LaterBackups"));
     is_withheld("under this name", |it| it.later.other_data = None);
     is_withheld("present Secrets", |it| it.report.files_changed = TIME.parse().ok());
     is_withheld("present settings", |it| it.follows_spec = false);
@@ -220,8 +226,8 @@ fn each_doubt_alone_withholds_the_promise() {
 
 #[test]
 fn later_data_ends_a_promise_also_before_the_sidecar_has_answered() {
-    let good = Inputs::healthy().condition(&from_git(json!({}), &json!({})));
-    let mut found = Inputs { listed: None, ..Inputs::healthy() };
+    let good = Found::healthy().condition(&from_git(json!({}), &json!({})));
+    let mut found = Found { listed: None, ..Found::healthy() };
     found.add("LaterData", "True", "LaterBackups");
     let current = from_git(json!({}), &json!({"conditions": [good]}));
     assert_eq!(found.condition(&current).unwrap().status, "Unknown");
@@ -238,9 +244,9 @@ fn a_backup_must_be_outside_this_kubernetes() {
         ([inside, outside], &["a"], "Unknown", "has not reached the second store"),
         ([inside, outside], &["b"], "True", "recreate it first"),
         ([outside, outside], &[], "True", "would rebuild"),
-        ([unknown, None], &[], "True", "the operator cannot tell"),
+        ([unknown, None], &[], "True", "if the bucket is outside"),
     ] {
-        let mut found = Inputs { sites: Some(sites), ..Inputs::healthy() };
+        let mut found = Found { sites: Some(sites), ..Found::healthy() };
         found.copy(copied);
         found.says(status, words);
     }
@@ -248,7 +254,7 @@ fn a_backup_must_be_outside_this_kubernetes() {
 
 #[test]
 fn the_condition_stays_true_while_a_routine_backup_is_copied() {
-    let mut found = Inputs { sites: Some([None, Some(Site::Outside)]), ..Inputs::healthy() };
+    let mut found = Found { sites: Some([None, Some(Site::Outside)]), ..Found::healthy() };
     found.copy(&["b"]);
     let good = found.condition(&from_git(json!({}), &json!({})));
     found.listed.as_mut().unwrap()[0].id = "c".into();
@@ -269,7 +275,7 @@ fn every_cluster_with_a_bucket_has_a_forecast_but_only_some_have_the_alert() {
         (json!({"size": 1, "backup": {}, "restore": {"ifNoBackup": "Wait"}}), true, true),
     ] {
         let current = state(&spec, &json!({}));
-        let found = Inputs::healthy().condition(&current);
+        let found = Found::healthy().condition(&current);
         let is_expected = rebuild::is_expected(&current.cluster.spec);
         assert_eq!((found.is_some(), is_expected), (has_condition, has_alert), "{spec}");
     }
@@ -279,7 +285,7 @@ fn every_cluster_with_a_bucket_has_a_forecast_but_only_some_have_the_alert() {
 fn the_checklist_shows_the_promise_for_its_cluster() {
     let mut spec = with_secrets();
     spec["TLS"] = json!({"auto": {}});
-    let found = Inputs::healthy().condition(&state(&spec, &json!({}))).unwrap();
+    let found = Found::healthy().condition(&state(&spec, &json!({}))).unwrap();
     let checklist = include_str!("../../../../docs/production.md");
     assert!(checklist.contains(&format!("- {}\n", found.message)), "{found:?}");
 }
@@ -287,7 +293,7 @@ fn the_checklist_shows_the_promise_for_its_cluster() {
 #[test]
 fn a_rehearsal_that_makes_the_command_refuse_is_reported_with_its_remedy() {
     let none = json!({});
-    let mut found = Inputs::healthy();
+    let mut found = Found::healthy();
     found.later.export_obstacles = Some(vec![Data { uid: "u-2".into(), revision: 12 }]);
     let with_command = vec![state(&with_secrets(), &none), from_git(with_secrets(), &none)];
     for current in &with_command {
@@ -304,7 +310,7 @@ fn a_rehearsal_that_makes_the_command_refuse_is_reported_with_its_remedy() {
 #[test]
 fn the_command_needs_the_key_and_the_spec_in_the_store_that_it_reads() {
     let current = state(&with_secrets(), &json!({}));
-    let mut found = Inputs::healthy();
+    let mut found = Found::healthy();
     found.checked(json!({"plan": {"backup": "b"}, "unexportable": "it has no saved spec"}));
     found.says_of(&current, "False", "(it has no saved spec): take a backup");
 
@@ -316,7 +322,7 @@ fn the_command_needs_the_key_and_the_spec_in_the_store_that_it_reads() {
         (Site::Inside, &[], "True"),
     ] {
         let sites = Some([Some(Site::Outside), Some(copy)]);
-        let mut found = Inputs { sites, ..Inputs::healthy() };
+        let mut found = Found { sites, ..Found::healthy() };
         found.copy(copied);
         found.says_of(&current, status, "");
     }
@@ -327,8 +333,8 @@ fn the_fields_that_the_command_replaces_matter_only_for_a_rebuild_from_git() {
     let mut spec = with_secrets();
     spec["version"] = json!("3.5.17");
     spec["restore"] = json!({"backupClusterName": "old", "keySecret": "old"});
-    Inputs::healthy().says_of(&state(&spec, &json!({})), "True", "would rebuild");
-    Inputs::healthy().says_of(&from_git(spec, &json!({})), "False", "cannot be started");
+    Found::healthy().says_of(&state(&spec, &json!({})), "True", "would rebuild");
+    Found::healthy().says_of(&from_git(spec, &json!({})), "False", "cannot be started");
 }
 
 #[test]
@@ -338,7 +344,7 @@ fn settings_that_may_spoil_a_rebuild_are_named() {
     spec["restore"] = json!({"ifNoBackup": "StartEmpty"});
     spec["TLS"] = json!({"auto": {}, "plainClients": "Allow"});
     for words in ["so are its backups", "still StartEmpty", "still Allow"] {
-        Inputs::healthy().says_of(&state(&spec, &json!({})), "True", words);
+        Found::healthy().says_of(&state(&spec, &json!({})), "True", words);
     }
 }
 
@@ -346,17 +352,34 @@ fn settings_that_may_spoil_a_rebuild_are_named() {
 fn a_failing_forecast_changes_nothing_else_and_is_written_once() {
     let mut spec = with_bucket(&json!(null));
     spec["auth"] = json!({"enabled": true});
-    let found = Inputs { listed: Some(backups(true).to_vec()), ..Inputs::healthy() };
+    let found = Found { listed: Some(backups(true).to_vec()), ..Found::healthy() };
     let first = found.condition(&state(&spec, &json!({}))).unwrap();
     assert_eq!(first.status, "False");
 
-    let status: ClusterStatus = from_value(found.status.clone()).unwrap();
-    let mut after = status.clone();
-    after.conditions.push(first.clone());
+    let mut status: ClusterStatus = from_value(found.status.clone()).unwrap();
+    let after = found.after(&state(&spec, &json!({})));
+    status.backup_service_status.clone_from(&after.backup_service_status);
     let current = state(&spec, &json!(after));
     let restarted = reported(SidecarReport::default());
     let later = TIME.parse::<Timestamp>().unwrap() + jiff::SignedDuration::from_hours(1);
     let unknown = LaterData::default();
     assert_eq!(with_rebuildable(status, &current, &restarted, None, &unknown, later), after);
     assert_eq!(found.condition(&current), Some(first));
+}
+
+fn with_rebuildable(
+    after: ClusterStatus,
+    current: &ClusterState,
+    backups: &BackupState,
+    sites: Option<Sites>,
+    later: &LaterData,
+    now: Timestamp,
+) -> ClusterStatus {
+    let (before, observed_generation) =
+        (current.cluster.status.clone().unwrap_or_default(), current.cluster.metadata.generation);
+    let mut after = ClusterStatus { observed_generation, ..after };
+    after.records_mut().rebuildable_generation = before.records().rebuildable_generation;
+    crate::status::tests::reconciled::rendered(after, &before, now, |draft| {
+        find(draft, current, backups, sites, later);
+    })
 }

@@ -3,6 +3,7 @@
 //! | Rule | What must hold |
 //! |---|---|
 //! | `Forecast` | The plugin promises no recovery unless `BackupHealthy` is true. If it has promised one, the cluster comes back with at least the newest backup in its status |
+//! | `Forecast/verdict` | Whatever a condition reports as wrong needs attention in the plugin, with the condition's reason. While anything is wrong, the message of the wide table is that of a problem |
 //!
 //! A promise binds two minutes after the last fault, unless other work overlaps with the loss. In a check, `Protected`
 //! already demands more. The plugin is not asked with `--binaries`, or if it has not been built.
@@ -15,9 +16,9 @@ use tests::{
 };
 
 use super::{
-    objects::{NAME, items},
+    objects::{NAME, items, text},
     settle::NOTICE,
-    view::View,
+    view::{BAD_IF_FALSE, BAD_IF_TRUE, View},
     world::{Work, World},
 };
 use crate::rules::Rule;
@@ -38,7 +39,10 @@ impl World<'_> {
         // The exit code is not zero if anything needs attention.
         let output = within("the plugin's status", TIMEOUT, status.output()).await??;
         match serde_json::from_slice(&output.stdout) {
-            Ok(report) => Ok(Some(report)),
+            Ok(report) => match disagreement(&report) {
+                Some(details) => self.fail(Rule::Forecast, "verdict", &details),
+                None => Ok(Some(report)),
+            },
             Err(error) => self.fail(Rule::Forecast, "answer", &format!("{error}: {output:?}")),
         }
     }
@@ -83,6 +87,31 @@ impl World<'_> {
         }
         Ok(())
     }
+}
+
+/// How the conditions, the wide table and the plugin differ about one status.
+fn disagreement(report: &Value) -> Option<String> {
+    let (status, attention) = (&report["status"], items(&report["attention"]));
+    if !report["metadata"]["deletionTimestamp"].is_null() {
+        return None;
+    }
+    let alarms = items(&status["conditions"]).iter().filter(|it| {
+        match (text(&it["type"]), text(&it["status"])) {
+            (name, "True") => BAD_IF_TRUE.contains(&name),
+            (name, "False") => name == "BackupHealthy" || BAD_IF_FALSE.contains(&name),
+            _ => false,
+        }
+    });
+    let is_shown = |it: &Value| text(&status["message"]).ends_with(text(&it["message"]));
+    for alarm in alarms.filter(|it| it["reason"] != "Hibernated") {
+        if !attention.iter().any(|it| text(it).starts_with(text(&alarm["reason"]))) {
+            return Some(format!("{alarm} needs no attention: {attention:?}"));
+        }
+        if !items(&status["problems"]).iter().any(is_shown) {
+            return Some(format!("the table says {}, despite {alarm}", status["message"]));
+        }
+    }
+    None
 }
 
 /// The line of the plugin's table for this loss.

@@ -159,6 +159,10 @@ impl World<'_> {
             "bucket": name, "endpoint": self.server().await.endpoint(), "region": "us-east-1",
             "forcePathStyle": true, "credentialsSecret": self.credentials(store),
         });
+        if self.has_plugin() {
+            // Otherwise the plugin promises no rebuild. An earlier release lacks the field.
+            bucket["site"] = json!("Outside");
+        }
         // This bucket starts as the copy, and may become the first store.
         if self.credentials(store) == FAR_SECRET {
             bucket["conditionalWrites"] = json!(false);

@@ -9,7 +9,7 @@ use tests::scenario::is_ready;
 
 use super::objects::{items, text};
 
-const BAD_IF_TRUE: [&str; 7] = [
+pub const BAD_IF_TRUE: [&str; 7] = [
     "WritesLost",
     "Unrecoverable",
     "Degraded",
@@ -18,7 +18,7 @@ const BAD_IF_TRUE: [&str; 7] = [
     "UnsupportedField",
     "IgnoredField",
 ];
-const BAD_IF_FALSE: [&str; 5] =
+pub const BAD_IF_FALSE: [&str; 5] =
     ["Available", "RestoreProven", "TLSReady", "AuthReady", "StorageReady"];
 /// This says that the stores hold data which the cluster does not serve.
 const LATER_DATA: &str = "LaterData";

@@ -1,7 +1,8 @@
 //! An etcd with a password and without TLS, as charts set it up by default.
 
 use anyhow::{Context, Result, ensure};
-use api::names::{condition::reason, image::DEFAULT_VERSION};
+use api::names::image::DEFAULT_VERSION;
+use api::names::reason::Reason;
 use api::resources::status::{ClusterStatus, Phase};
 use etcd::{Endpoint, MemberClient, ROOT, Timeouts, Token, User};
 use k8s_openapi::api::core::v1::Pod;
@@ -62,10 +63,10 @@ async fn an_etcd_with_jwt_is_joined_only_with_its_key_and_its_empty_return_is_re
         ensure!(matches!(token, Token::Jwt(_)), "the new member issues simple tokens");
 
         sandbox.kubectl(&["delete", "pod", "etcd-0"], "").await?;
-        wait_for_event(sandbox, reason::OLD_ETCD_SERVES, "http://etcd-0.etcd:2379").await?;
+        wait_for_event(sandbox, Reason::OldEtcdServes.name(), "http://etcd-0.etcd:2379").await?;
         sandbox.kubectl(&["scale", "statefulset", "etcd", "--replicas=0"], "").await?;
         cluster
-            .condition_that("no warning", |it| it.reason == reason::MEMBERS_HEALTHY)
+            .condition_that("no warning", |it| it.reason == Reason::MembersHealthy.name())
             .await
             .map(drop)
     })

@@ -1,7 +1,8 @@
 //! Volumes that cannot work replace no member.
 
 use anyhow::{Result, ensure};
-use api::names::condition::{RECONCILING, STALLED, STORAGE_READY, reason};
+use api::names::condition::{RECONCILING, STALLED, STORAGE_READY};
+use api::names::reason::Reason;
 use api::resources::status::TlsMode::Plain;
 use serde_json::{Value, json};
 use tests::localkube::layout::STORAGE_CLASS;
@@ -34,7 +35,7 @@ async fn mistype_class(
     let cluster = sandbox.cluster(name, spec).await?;
     let before = settled(sandbox, &cluster, Plain, class).await?;
     cluster.change(json!({"storage": storage_of("mistyped")})).await?;
-    reports(&cluster, STORAGE_READY, reason::VOLUME_PENDING, "StorageClass mistyped").await?;
+    reports(&cluster, STORAGE_READY, Reason::VolumePending.name(), "StorageClass mistyped").await?;
     cluster.client().await?.put(b"meanwhile", b"served").await?;
     cluster.change(json!({"storage": class.map(storage_of)})).await?;
     settled(sandbox, &cluster, Plain, class).await?;
@@ -56,8 +57,8 @@ async fn a_database_that_exceeds_the_new_quota_moves_once_the_size_is_raised() -
         writer.wait_for_puts(20).await?;
 
         cluster.change(json!({"storage": storage("16Mi")})).await?;
-        reports(&cluster, STORAGE_READY, reason::VOLUME_TOO_SMALL, "would be 8 MiB").await?;
-        reports(&cluster, STALLED, reason::VOLUME_TOO_SMALL, "raise the size").await?;
+        reports(&cluster, STORAGE_READY, Reason::VolumeTooSmall.name(), "would be 8 MiB").await?;
+        reports(&cluster, STALLED, Reason::VolumeTooSmall.name(), "raise the size").await?;
         let watched = sandbox.never_stalled(async { Ok(()) }).await;
         ensure!(watched.is_err(), "the watch has missed Stalled");
         writer.wait_for_puts(100).await?;
@@ -86,10 +87,10 @@ async fn a_change_of_class_waits_for_a_quota_and_a_late_volume_without_stalling(
         sandbox.kubectl(&["wait", "quota/one", counted], "").await?;
         let class = sandbox.namespace();
         cluster.change(json!({"storage": storage_of(class)})).await?;
-        reports(&cluster, RECONCILING, reason::UPGRADE_STOPPED, "raise the quota").await?;
+        reports(&cluster, RECONCILING, Reason::UpgradeStopped.name(), "raise the quota").await?;
         sandbox.kubectl(&["delete", "quota", "one"], "").await?;
 
-        reports(&cluster, STORAGE_READY, reason::VOLUME_PENDING, class).await?;
+        reports(&cluster, STORAGE_READY, Reason::VolumePending.name(), class).await?;
         own_class(sandbox).await?;
         settled(sandbox, &cluster, Plain, Some(class)).await?;
         let size = "-o=jsonpath={.items[*].spec.resources.requests.storage}";
@@ -110,13 +111,13 @@ async fn a_claim_that_a_policy_refuses_stalls_at_once_and_its_correction_does_no
         });
         sandbox.kubectl(&["create", "-f", "-"], &limit.to_string()).await?;
         let new = sandbox.cluster("new", json!({"size": 1, "storage": storage("2Gi")})).await?;
-        reports(&new, STALLED, reason::FAILED_CREATE, "maximum storage").await?;
+        reports(&new, STALLED, Reason::FailedCreate.name(), "maximum storage").await?;
         new.delete().await?;
 
         let cluster = sandbox.cluster("kv", json!({"size": 1})).await?;
         settled(sandbox, &cluster, Plain, None).await?;
         cluster.change(json!({"storage": storage("2Gi")})).await?;
-        reports(&cluster, STALLED, reason::UPGRADE_STOPPED, "correct spec.storage").await?;
+        reports(&cluster, STALLED, Reason::UpgradeStopped.name(), "correct spec.storage").await?;
 
         cluster.change(json!({"storage": storage("1Gi")})).await?;
         let generation = cluster.get().await?.metadata.generation;

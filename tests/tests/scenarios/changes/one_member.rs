@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use api::names::annotations::ALLOW_PLAIN_CLIENTS;
-use api::names::condition::{TLS_READY, reason};
+use api::names::condition::TLS_READY;
+use api::names::reason::Reason;
 use api::resources::status::TlsMode;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -80,7 +81,7 @@ async fn turn_tls_on(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     refuses(cluster, json!({"TLS": {"auto": {}}}), "TLS.plainClients: Allow").await?;
     cluster.change(json!({"TLS": auto_tls("Allow")})).await?;
     settled(sandbox, cluster, TlsMode::Both, Some(STORAGE_CLASS)).await?;
-    reports(cluster, TLS_READY, reason::PLAIN_CLIENTS_ALLOWED, "Refuse").await?;
+    reports(cluster, TLS_READY, Reason::PlainClientsAllowed.name(), "Refuse").await?;
     connection(sandbox, |it| text(it, "endpoints").is_ok_and(|url| url.starts_with("https://")))
         .await?;
     cluster.without_tls(None).client().await?.put(b"plain", b"allowed").await?;
@@ -92,7 +93,7 @@ async fn turn_tls_on(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
 
 async fn turn_tls_off(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     cluster.change(json!({"TLS": auto_tls("Allow")})).await?;
-    reports(cluster, TLS_READY, reason::APPROVAL_REQUIRED, "kubectl etcd resolve").await?;
+    reports(cluster, TLS_READY, Reason::ApprovalRequired.name(), "kubectl etcd resolve").await?;
     refuses(
         cluster,
         json!({"TLS": {"enabled": false, "auto": null, "static": null, "plainClients": null}}),

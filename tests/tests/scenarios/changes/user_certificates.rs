@@ -1,7 +1,8 @@
 //! `TLS.static` is added to a cluster that has a password.
 
 use anyhow::Result;
-use api::names::condition::{TLS_READY, reason};
+use api::names::condition::TLS_READY;
+use api::names::reason::Reason;
 use api::resources::status::TlsMode::{Both, Plain, Secure};
 use etcd::User;
 use serde_json::json;
@@ -29,7 +30,7 @@ async fn plain_members_are_healed_and_backed_up_until_the_certificates_are_usabl
             "operatorSecret": "operators",
         });
         plain.change(json!({"TLS": {"static": secrets, "plainClients": "Allow"}})).await?;
-        reports(&plain, TLS_READY, reason::CERTIFICATE_MISSING, "Secret peers").await?;
+        reports(&plain, TLS_READY, Reason::CertificateMissing.name(), "Secret peers").await?;
         Box::pin(is_healed_and_backed_up(sandbox, &plain, "while-missing")).await?;
 
         let ca = Authority::new()?;
@@ -38,7 +39,7 @@ async fn plain_members_are_healed_and_backed_up_until_the_certificates_are_usabl
         put(sandbox, "servers", SERVER, ca.sign(&ca.pem, "root", &servers, false)?).await?;
         put(sandbox, "peers", PEER, ca.sign(&ca.pem, "members", &peers, false)?).await?;
         put(sandbox, "operators", OPERATOR, ca.sign(&ca.pem, "root", &[], false)?).await?;
-        reports(&plain, TLS_READY, reason::CERTIFICATE_UNUSABLE, "common name root").await?;
+        reports(&plain, TLS_READY, Reason::CertificateUnusable.name(), "common name root").await?;
         Box::pin(is_healed_and_backed_up(sandbox, &plain, "while-unusable")).await?;
 
         put(sandbox, "servers", SERVER, ca.sign(&ca.pem, "members", &servers, false)?).await?;

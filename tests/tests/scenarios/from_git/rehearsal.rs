@@ -5,7 +5,8 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{LATER_DATA, REBUILDABLE, reason};
+use api::names::condition::{LATER_DATA, REBUILDABLE};
+use api::names::reason::Reason;
 use etcd::KeyValue;
 use serde_json::{Value, json};
 use testbed::s3::{ACCESS_KEY, SECRET_KEY};
@@ -53,7 +54,7 @@ async fn production_is_warned_of_a_rehearsal_and_can_decline_it() -> Result<()> 
 
         site.apply("kv", &encrypted).await?;
         let warning = production.condition(LATER_DATA).await?;
-        ensure!(warning.reason == reason::OTHER_DATA, "{warning:?}");
+        ensure!(warning.reason == Reason::OtherData.name(), "{warning:?}");
         sandbox.resolve(&production, "decline-data").await?;
         Box::pin(printed_command_passes(sandbox, &production, folder.path())).await?;
         Box::pin(returns_unaided(&site, &production, &keys, &encrypted)).await

@@ -1,7 +1,8 @@
 //! A rebuild brings back the same cluster, or says what differs.
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{AUTH_READY, READY, REBUILDABLE, STALLED, STORAGE_READY, reason};
+use api::names::condition::{AUTH_READY, READY, REBUILDABLE, STALLED, STORAGE_READY};
+use api::names::reason::Reason;
 use etcd::User;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -92,7 +93,7 @@ async fn a_late_secret_does_not_stall_and_clients_get_their_old_rights() -> Resu
         site.kubectl("delete secret own kv-connection").await?;
 
         let new = site.apply("kv", &auth).await?;
-        new.condition_that("the wait", |it| it.reason == reason::SECRET_MISSING).await?;
+        new.condition_that("the wait", |it| it.reason == Reason::SecretMissing.name()).await?;
         site.kubectl(deliver).await?;
         let client = with_password(&site, &new).await?.client().await?;
         client.put(b"/app/a", b"1").await?;
@@ -134,7 +135,7 @@ async fn a_lowered_size_and_volumes_that_are_passed_over_are_reported() -> Resul
 /// The cluster stays ready meanwhile.
 async fn is_at_risk(cluster: &TestCluster, words: &str) -> Result<()> {
     let at_risk = cluster.condition_that(words, |it| {
-        it.reason == reason::REBUILD_AT_RISK && it.message.contains(words)
+        it.reason == Reason::RebuildAtRisk.name() && it.message.contains(words)
     });
     Box::pin(at_risk).await?;
     Box::pin(cluster.condition(READY)).await.map(drop)

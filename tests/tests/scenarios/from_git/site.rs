@@ -25,7 +25,10 @@ impl<'a> Site<'a> {
         let restore =
             json!({"backupClusterName": name, "storageType": "S3", "ifNoBackup": "StartEmpty"});
         let mut spec = json!({"size": 1, "backup": self.bucket.policy(), "restore": restore});
-        for (path, value) in [("backup.changeLog", json!({}))].iter().chain(changes) {
+        for (path, value) in [("backup.changeLog", json!({})), ("backup.s3.site", json!("Outside"))]
+            .iter()
+            .chain(changes)
+        {
             let mut steps = path.split('.');
             let field = steps.next_back().context("an empty path")?;
             let parent = steps.try_fold(&mut spec, |parent, step| parent.get_mut(step));

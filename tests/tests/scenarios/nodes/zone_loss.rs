@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{BACKUP_HEALTHY, reason};
+use api::names::condition::BACKUP_HEALTHY;
+use api::names::reason::Reason;
 use api::resources::status::{ClusterStatus, Phase};
 use futures::future::try_join_all;
 use kube::ResourceExt;
@@ -82,7 +83,7 @@ async fn a_backup_volume_in_a_dead_zone_is_named_and_the_way_out_reports_its_los
         };
         cluster
             .condition_that("the way out", |it| {
-                it.reason == reason::SIDECAR_UNREACHABLE && has_way_out(&it.message)
+                it.reason == Reason::SidecarUnreachable.name() && has_way_out(&it.message)
             })
             .await?;
         forecasts(sandbox, "kv", &[("AllMembers", "Unproven"), ("Kubernetes", "Unproven")]).await?;

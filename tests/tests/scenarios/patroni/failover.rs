@@ -93,7 +93,7 @@ impl Failover {
         };
         let refusal = run(&mut restore(&["--data-dir=first"])?, TIMEOUT).await.err();
         let message = refusal.context("the deposed leader was restored")?.to_string();
-        ensure!(message.contains(&format!("gets them back: {LEADER}")), "{message}");
+        ensure!(message.contains(&format!("lock holder: {LEADER}")), "{message}");
         ensure!(message.contains("--skip-leased"), "{message}");
         let mut second = restore(&["--skip-leased"])?;
         self.restore(&mut second).await

@@ -97,7 +97,7 @@ async fn a_backup_policy_set_after_the_loss_restores_only_backups_of_this_cluste
         same_keys(&kv, &before).await?;
         let message = unrecoverable(&bare, "and there is no backup;").await?;
         sandbox.say(&message);
-        ensure!(message.contains("copy a good backup into the store"), "{message}");
+        ensure!(message.contains("docs/runbook.md#no-usable-backup"), "{message}");
         ensure!(bare.pods().await?.is_empty(), "something was started");
         let now = store.archive(sandbox, &earlier).await?;
         ensure!(now == stored, "the earlier cluster's backups were {stored:?}, are {now:?}");

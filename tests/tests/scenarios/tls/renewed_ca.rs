@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use api::names::condition::{TLS_READY, reason};
+use api::names::condition::TLS_READY;
+use api::names::reason::Reason;
 use api::resources::status::ClusterStatus;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -31,13 +32,13 @@ async fn members_restart_in_turn_for_a_renewed_ca_and_outlive_the_previous_one()
         let spec = json!({"size": 3, "TLS": tls, "storage": storage("1Gi")});
         let cluster = sandbox.cluster("kv", spec).await?;
         let before = cluster.ready(3).await?;
-        reports(&cluster, reason::CERTIFICATE_ENDING).await?;
+        reports(&cluster, Reason::CertificateEnding.name()).await?;
 
         let writer = StrictWriter::start(&cluster);
         writer.wait_for_puts(20).await?;
         sandbox.say("the CA is renewed");
         write_secrets(sandbox, &key, Duration::from_hours(365 * 24)).await?;
-        reports(&cluster, reason::CERTIFICATES_VALID).await?;
+        reports(&cluster, Reason::CertificatesValid.name()).await?;
         for pod in cluster.pods().await? {
             let is_old = before.pods.iter().any(|old| old.uid() == pod.uid());
             let stays = pod.metadata.deletion_timestamp.is_none();

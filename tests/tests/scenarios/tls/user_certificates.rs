@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
-use api::names::condition::{self, reason};
+use api::names::condition;
+use api::names::reason::Reason;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::json;
@@ -56,7 +57,7 @@ async fn with_static_unusable_certificates_are_reported_and_renewal_under_load_d
         }});
         let spec = json!({"size": 3, "TLS": tls, "backup": store.policy(&json!({}))});
         let cluster = sandbox.cluster("kv", spec).await?;
-        nothing_starts(&cluster, reason::CERTIFICATE_MISSING, "Secret peers, which").await?;
+        nothing_starts(&cluster, Reason::CertificateMissing.name(), "Secret peers, which").await?;
         let user = User::new(sandbox.namespace())?;
         let User { first, both, .. } = &user;
         let elsewhere = vec!["*.kv.elsewhere.svc".to_owned()];
@@ -64,7 +65,7 @@ async fn with_static_unusable_certificates_are_reported_and_renewal_under_load_d
         put(sandbox, "operators", OPERATOR, own).await?;
         user.write_secrets(sandbox, first).await?;
         put(sandbox, "peers", PEER, first.sign(both, "members", &elsewhere, false)?).await?;
-        let unusable = reason::CERTIFICATE_UNUSABLE;
+        let unusable = Reason::CertificateUnusable.name();
         nothing_starts(&cluster, unusable, "does not cover the members' names").await?;
         put(sandbox, "peers", PEER, first.sign(both, "members", &user.peers, true)?).await?;
         nothing_starts(&cluster, unusable, "it has expired").await?;

@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{STALLED, reason};
+use api::names::condition::STALLED;
 use api::names::objects::data_claim;
+use api::names::reason::Reason;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
@@ -56,7 +57,7 @@ async fn no_member_starts_on_the_volume_of_a_deleted_cluster_and_its_data_stays(
 async fn refused(cluster: &TestCluster, member: &str, owner_uid: &str) -> Result<String> {
     let stalled = cluster
         .condition_that("the data is refused", |it| {
-            it.type_ == STALLED && it.status == "True" && it.reason == reason::FOREIGN_DATA
+            it.type_ == STALLED && it.status == "True" && it.reason == Reason::ForeignData.name()
         })
         .await?;
     let message = stalled.message;

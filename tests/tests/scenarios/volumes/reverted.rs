@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use api::names::condition::{BACKUP_HEALTHY, reason};
+use api::names::condition::BACKUP_HEALTHY;
 use api::names::objects::data_claim;
+use api::names::reason::Reason;
 use api::resources::{Backup, status::Phase};
 use kube::ResourceExt;
 use serde_json::json;
@@ -110,7 +111,7 @@ async fn a_revert_together_with_the_first_store_is_reported_and_a_restore_settle
         }))
         .await?;
         Box::pin(cluster.client()).await?.put(b"balance", b"newest").await?;
-        cluster.condition_that("the revert", |it| it.reason == reason::NOT_RECOVERABLE).await?;
+        cluster.condition_that("the revert", |it| it.reason == Reason::NotRecoverable.name()).await?;
 
         sandbox.plugin(&["backup", "kv", "--name", "present"]).await?;
         sandbox.plugin(&["restore", "kv", "--backup", "present", "--yes"]).await?;
@@ -141,7 +142,7 @@ async fn reverted(sandbox: &Sandbox) -> Result<(TestCluster, Backup)> {
     let abandoned = backup_now(sandbox, "abandoned").await?;
     Box::pin(while_stopped(&cluster, async { copy_folder(&copy, &data) })).await?;
     Box::pin(cluster.client()).await?.put(b"balance", b"newest").await?;
-    cluster.condition_that("the revert", |it| it.reason == reason::HISTORY_DIVERGED).await?;
+    cluster.condition_that("the revert", |it| it.reason == Reason::HistoryDiverged.name()).await?;
     Ok((cluster, abandoned))
 }
 

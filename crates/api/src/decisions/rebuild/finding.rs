@@ -89,12 +89,12 @@ impl fmt::Display for Finding {
                  and omit spec.restore.keySecret",
             ),
             Self::NotEncrypted => {
-                f.write_str("the backup is not encrypted, although the spec names a key")
+                f.write_str("the backup is not encrypted, although the spec names a key, so it cannot be authenticated")
             }
             Self::OtherKey(name) => write!(
                 f,
-                "a rebuild would use only the key in the Secret {name}, but backups have the key of \
-                 spec.backup.encryption: remove spec.restore.keySecret"
+                "the backups are encrypted with the key of spec.backup.encryption, but only the Secret {name} would \
+                 be used: remove spec.restore.keySecret"
             ),
             Self::WithoutTls => f.write_str(
                 "the data was served only over TLS, but with this spec clients need no certificate: set spec.TLS",
@@ -119,12 +119,12 @@ impl fmt::Display for Finding {
             Self::TooSmall { size, room } => write!(
                 f,
                 "the database has {} MiB, and with this spec writes fail at {} MiB: raise the size in spec.storage, \
-                 half of which is the default quota, or spec.etcd.quotaBackendBytes",
+                 or spec.etcd.quotaBackendBytes if it is set",
                 size.div_ceil(MIB),
                 room / MIB
             ),
             Self::NoUsers => f.write_str(
-                "the backup was taken before authentication was turned on, so it may lack your users and their limits",
+                "the backup was taken before authentication was turned on, so it may lack your users and roles",
             ),
             Self::NoLogin => f.write_str(
                 "the backup has authentication on, but with this spec the operator cannot log in: set \
@@ -137,7 +137,8 @@ impl fmt::Display for Finding {
                 "no backup includes the Secrets of TLS.static, so keep them outside Kubernetes",
             ),
             Self::NewCa => f.write_str(
-                "no backup includes the CA, so clients will need new certificates (includeSecrets)",
+                "no backup includes the CA, so clients will need new certificates: set \
+                 spec.backup.encryption.includeSecrets",
             ),
             Self::Secret(secret) => secret.fmt(f),
         }
@@ -157,7 +158,7 @@ impl fmt::Display for NeededSecret {
         };
         write!(f, "{why}, so keep a copy of the Secret {name} outside Kubernetes")?;
         if self.source == SecretSource::Nowhere {
-            f.write_str(" and name it in spec.auth.rootSecret, or use includeSecrets or TLS.auto")?;
+            f.write_str(" and name it in spec.auth.rootSecret")?;
         }
         Ok(())
     }

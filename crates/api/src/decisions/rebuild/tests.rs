@@ -80,7 +80,7 @@ fn each_change_that_brings_back_another_cluster_is_a_fault() {
         (
             &encrypted,
             &json!({"backup": encrypted["backup"], "restore": {"keySecret": "old"}}),
-            "only the key in the Secret old",
+            "only the Secret old",
         ),
         (&encrypted, &json!({"backup": encrypted["backup"], "restore": {"keySecret": "k"}}), ""),
         (&plain, &encrypted, "not encrypted"),

@@ -2,7 +2,11 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::names::reason::Reason;
 use crate::sidecar_protocol::error::ApiError;
+
+/// The reason of a gap that has none of its own.
+pub(super) const NOT_RECOVERABLE: &str = Reason::NotRecoverable.name();
 
 /// What must hold for the data that a recovery would use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

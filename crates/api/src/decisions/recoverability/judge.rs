@@ -2,13 +2,13 @@
 
 #![allow(missing_docs, reason = "a comment would repeat the name")]
 
+use crate::names::reason::Reason;
 use jiff::{SignedDuration, Timestamp};
 
 use super::case::{Case, Writer};
-use super::gap::{Gap, Rule};
+use super::gap::{Gap, NOT_RECOVERABLE, Rule};
 use super::rules::{self, GRACE};
 use super::{sidecar_limits, standalone_limits};
-use crate::names::condition::reason::{self, NOT_RECOVERABLE};
 use crate::sidecar_protocol::checks::{Check, Finding};
 use crate::sidecar_protocol::report::{CheckResults, StoreState};
 
@@ -29,7 +29,8 @@ pub struct Recoverability {
 pub fn judge(mut case: Case<'_>, now: Timestamp) -> Recoverability {
     if case.report.checks == CheckResults::NotReported {
         // Such a sidecar does not say what it has checked, so only these problems can outlast its restart.
-        let lasting = [NOT_RECOVERABLE, reason::HISTORY_DIVERGED, reason::SECRETS_NOT_SAVED];
+        let lasting =
+            [NOT_RECOVERABLE, Reason::HistoryDiverged.name(), Reason::SecretsNotSaved.name()];
         case.before = case.before.filter(|reason| lasting.contains(reason));
     }
     let checks = case.report.checks.all();
@@ -63,7 +64,8 @@ pub fn judge(mut case: Case<'_>, now: Timestamp) -> Recoverability {
 /// A restart resets the delays, so a problem that was already reported gets none.
 fn was_reported(gap: &Gap, before: Option<&str>) -> bool {
     // These may have taken the place of any problem. A gap of the first rules leaves the result undecided instead.
-    let was_blind = matches!(before, Some(reason::SIDECAR_UNREACHABLE | reason::FAILED_CREATE));
+    let was_blind = [Some(Reason::SidecarUnreachable.name()), Some(Reason::FailedCreate.name())]
+        .contains(&before);
     before == Some(&gap.problem.reason) || was_blind && gap.rule > Rule::Keys
 }
 
@@ -99,8 +101,12 @@ fn only_waits(gap: &Gap) -> bool {
         "Behind",
         "LogFailing",
     ];
-    let lagging =
-        [reason::BACKUP_TOO_OLD, reason::BACKUPS_LOST, reason::LOG_BEHIND, reason::COPY_BEHIND];
+    let lagging = [
+        Reason::BackupTooOld.name(),
+        Reason::BackupsLost.name(),
+        Reason::LogBehind.name(),
+        Reason::CopyBehind.name(),
+    ];
     let reason = gap.problem.reason.as_str();
     gap.needs_backup || !gap.is_reported || passing.contains(&reason) || lagging.contains(&reason)
 }

@@ -4,11 +4,11 @@
 
 #![allow(missing_docs, reason = "a comment would repeat the name")]
 
+use crate::names::reason::Reason;
 use jiff::{SignedDuration, Timestamp};
 
 use super::case::Case;
 use super::gap::{Gap, Rule};
-use crate::names::condition::reason;
 use crate::resources::duration::Duration;
 use crate::sidecar_protocol::report::Report;
 use crate::sidecar_protocol::status::LostBackups;
@@ -64,7 +64,7 @@ pub(super) fn too_old(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
         Some(last) => format!("the last good backup is from {last:.0}, which is too long ago"),
         None => "no backup has been stored yet, and the first one is overdue".to_owned(),
     };
-    (now > case.deadline?).then(|| Gap::new(Rule::Current, reason::BACKUP_TOO_OLD, message))
+    (now > case.deadline?).then(|| Gap::new(Rule::Current, Reason::BackupTooOld.name(), message))
 }
 
 pub(super) fn log_behind(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
@@ -83,11 +83,11 @@ pub(super) fn log_behind(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
     };
     let Some(until) = log.until else {
         let message = format!("the sidecar has stored no change since it started: {problem}");
-        return Some(Gap::new(Rule::Current, reason::LOG_BEHIND, message));
+        return Some(Gap::new(Rule::Current, Reason::LogBehind.name(), message));
     };
     let message = format!("changes made since {until:.0} are not in the store: {problem}");
     let since = case.report.log_behind_since.unwrap_or(until);
-    Some(Gap::new(Rule::Current, reason::LOG_BEHIND, message).after(since, delay, now))
+    Some(Gap::new(Rule::Current, Reason::LogBehind.name(), message).after(since, delay, now))
 }
 
 /// Any lag of the copy, however short.
@@ -95,12 +95,10 @@ pub(super) fn copy_behind(report: &Report) -> Option<Gap> {
     let copy = report.copy.as_ref()?;
     let since = copy.behind_since?;
     let what = if copy.is_start_unknown {
-        format!(
-            "the start of the lag is unknown, so even what was stored before {since:.0} may be missing in the copy"
-        )
+        format!("data from before and after {since:.0} may be missing in the copy")
     } else {
         format!("what was stored since {since:.0} may be missing in the copy")
     };
     let why = copy.problem.as_deref().unwrap_or("copying is slower than the backups are written");
-    Some(Gap::new(Rule::Stores, reason::COPY_BEHIND, format!("{what}: {why}")))
+    Some(Gap::new(Rule::Stores, Reason::CopyBehind.name(), format!("{what}: {why}")))
 }

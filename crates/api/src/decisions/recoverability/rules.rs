@@ -3,8 +3,8 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::facts::{Facts, Reported};
-use super::gap::{Gap, Rule};
-use crate::names::condition::reason::{self, NOT_RECOVERABLE};
+use super::gap::{Gap, NOT_RECOVERABLE, Rule};
+use crate::names::reason::Reason;
 use crate::sidecar_protocol::evidence::{MissingSecret, OnlyInCopy, StoreCheck};
 use crate::sidecar_protocol::report::{CheckResults, Report};
 
@@ -25,7 +25,7 @@ pub fn v2_keys_message() -> &'static str {
 pub(crate) fn known(report: &Report, facts: &Facts) -> Vec<Gap> {
     let mut gaps = facts.known.clone();
     let conflict = report.log.as_ref().and_then(|log| log.conflict.clone());
-    gaps.extend(conflict.map(|why| Gap::new(Rule::Objects, reason::LOG_CONFLICT, why)));
+    gaps.extend(conflict.map(|why| Gap::new(Rule::Objects, Reason::LogConflict.name(), why)));
     let diverged = report.diverged.clone();
     gaps.extend(diverged.map(|it| Gap::new(Rule::History, &it.reason, it.message)));
     gaps.extend(key_problem(report));
@@ -49,7 +49,7 @@ fn key_problem(report: &Report) -> Option<Gap> {
 
 fn unsaved(why: &str) -> Gap {
     let message = format!("backups are stored without some of the cluster's Secrets: {why}");
-    Gap::new(Rule::Attachments, reason::SECRETS_NOT_SAVED, message)
+    Gap::new(Rule::Attachments, Reason::SecretsNotSaved.name(), message)
 }
 
 /// The gaps that the evidence shows. If another problem explains them, those with a delay are not reported.
@@ -84,9 +84,8 @@ fn broken(report: &Report, facts: &Facts) -> Vec<Gap> {
     let mut gaps = gaps_in_stores(report, facts);
     if let Some(id) = &report.removed_key {
         let message = format!(
-            "backups are encrypted with key {id}, which is no longer in the key file; add it again before any new key, \
-             keep both, and then restart the process. If it is lost, restart now, so that a backup with the new key \
-             is taken"
+            "backups are encrypted with key {id}, which is no longer in the key file; put it back before any new \
+             key, then restart the process. If it is lost, restart now to get a new backup"
         );
         gaps.push(Gap::new(Rule::Keys, NOT_RECOVERABLE, message));
     }
@@ -124,7 +123,7 @@ pub fn gaps_in_stores(report: &Report, facts: &Facts) -> Vec<Gap> {
 fn of_store(check: &StoreCheck, facts: &Facts) -> Vec<Gap> {
     if let Some(why) = &check.unreadable {
         let message =
-            format!("a recovery cannot read the newest data: {why}; fix that, or take a backup");
+            format!("a recovery cannot read the newest data: {why}; a new backup is needed");
         return vec![delayed(Gap::new(Rule::Keys, NOT_RECOVERABLE, message), check.since)];
     }
     let Some(plan) = &check.plan else {
@@ -177,7 +176,7 @@ fn of_store(check: &StoreCheck, facts: &Facts) -> Vec<Gap> {
 pub fn unsaved_users(report: &Report) -> Option<Gap> {
     let changed = report.users_changed?;
     let plan = report.store.plan()?;
-    let message = "users or roles have changed since the newest backup; take one, or wait up to five minutes for the next";
+    let message = "users or roles have changed since the newest backup, so a recovery would undo that; take a backup";
     let gap = Gap::new(Rule::Credentials, NOT_RECOVERABLE, message.to_owned());
     (changed.as_second() > plan.started.as_second())
         .then(|| Gap { due: Some(change_due(report, changed)), ..gap })
@@ -208,8 +207,8 @@ fn only_in_copy(report: &Report) -> Option<Gap> {
     let backed_up = report.recent_backup.as_ref().map(|recent| recent.revision);
     let deleted = report.store.check().and_then(|check| check.deleted_revision);
     let why = format!(
-        "the copy has data up to revision {revision} that the first store lacks (if etcd was rolled \
-         back, it must pass that revision first)"
+        "the copy has data up to revision {revision} that the first store lacks, and no backup of etcd has \
+         reached that revision since"
     );
     (Some(revision) > backed_up.max(deleted)).then(|| repairable(Rule::History, &why, since))
 }

@@ -5,7 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::case::{Case, Members};
 use super::gap::{Gap, Rule};
 use super::limits::{self, ATTEMPTS, Exceeded};
-use crate::names::condition::reason;
+use crate::names::reason::Reason;
 
 const COPY_DELAY: SignedDuration = SignedDuration::from_mins(15);
 /// The same while the copy fails and no backup is known to be in it. The sidecar has then tried twice.
@@ -47,7 +47,7 @@ fn lost(case: &Case<'_>, members: Members, now: Timestamp) -> Option<Gap> {
         Members::Running | Members::Returning => "the sidecar is taking another",
     };
     let message = format!("the newest backup is gone: {remedy}");
-    Some(Gap::new(Rule::Current, reason::BACKUPS_LOST, message))
+    Some(Gap::new(Rule::Current, Reason::BackupsLost.name(), message))
 }
 
 fn log_behind(case: &Case<'_>, members: Members, now: Timestamp) -> Option<Gap> {
@@ -68,7 +68,7 @@ fn copy_behind(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
     let may_be_empty = copy.backups.as_ref().is_none_or(Vec::is_empty);
     if may_be_empty && let Some(why) = &copy.problem {
         let message = format!("no backup is known to be in the copy (spec.backup.copy): {why}");
-        let gap = Gap::new(Rule::Stores, reason::COPY_BEHIND, message);
+        let gap = Gap::new(Rule::Stores, Reason::CopyBehind.name(), message);
         return Some(gap.after(since, EMPTY_COPY_DELAY, now));
     }
     Some(limits::copy_behind(case.report)?.after(since, COPY_DELAY, now))

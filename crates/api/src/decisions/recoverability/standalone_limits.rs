@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use super::case::Case;
 use super::gap::{Gap, Rule};
 use super::limits::{self, Exceeded};
-use crate::names::condition::reason;
+use crate::names::reason::Reason;
 
 pub(super) fn exceeded(case: &Case<'_>, now: Timestamp) -> Exceeded {
     Exceeded {
@@ -27,7 +27,7 @@ fn lost(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
     let message =
         format!("backups have disappeared from the store at {noticed:.0}; check what deletes them");
     // A past loss explains no new gap, so it has the last rule.
-    Some(Gap::new(Rule::Stores, reason::BACKUPS_LOST, message))
+    Some(Gap::new(Rule::Stores, Reason::BackupsLost.name(), message))
 }
 
 fn too_old(case: &Case<'_>, now: Timestamp) -> Option<Gap> {

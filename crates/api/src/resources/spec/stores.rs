@@ -89,6 +89,13 @@ pub struct S3Source {
     )]
     pub endpoint: Option<String>,
 
+    /// Inside or Outside: whether the bucket would be lost together with this Kubernetes. It affects only the forecast of
+    /// a rebuild. Default: Inside if the endpoint is a Service with a selector, Outside if it is a well-known cloud's, and
+    /// otherwise Unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(with = "Site"))]
+    pub site: Option<Site>,
+
     /// Region of the bucket. Default: the region in the environment, or us-east-1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 64)))]
@@ -168,6 +175,16 @@ impl S3Source {
     pub fn credentials(&self) -> Option<&String> {
         self.credentials_secret.as_ref().or(self.aws_secret.as_ref())
     }
+}
+
+/// Where a bucket is, relative to this Kubernetes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[expect(missing_docs, reason = "a comment would repeat the name")]
+pub enum Site {
+    Outside,
+    Inside,
+    Unknown,
 }
 
 /// How the store encrypts objects at rest.

@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
 use super::protection::{CopyStatus, KeyStatus};
+use crate::resources::spec::stores::Site;
 
 /// The backups of a cluster, as its sidecar last reported them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -50,6 +51,14 @@ pub struct BackupServiceStatus {
     /// Progress of the final backup before the cluster is deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_backup: Option<FinalBackupStatus>,
+    /// Whether the bucket is inside or outside this Kubernetes. Unset for a volume.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(with = "Site"))]
+    pub site: Option<Site>,
+    /// The same for the copy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(with = "Site"))]
+    pub copy_site: Option<Site>,
 }
 
 /// What can be restored through the change log.
@@ -65,6 +74,9 @@ pub struct ChangeLogStatus {
     /// another history.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
+    /// The same as since, but unset while the backups have a problem.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restorable: Option<Time>,
     /// Changes after this time are not in the store yet. Unset while the log is keeping up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Time>,

@@ -59,6 +59,10 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft_lag: Option<i64>,
 
+    /// The revision of its data, if the member still answers while there is no quorum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub surviving_revision: Option<i64>,
+
     /// Node on which the member's pod runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct Question {
     /// Changes whenever the choices change, or what they give up.
     pub id: String,
-    /// The reason of the condition that reports the problem.
+    /// The reason of the problem.
     pub reason: String,
     /// The problem.
     pub problem: String,

@@ -11,6 +11,7 @@ use super::question::Question;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[expect(clippy::struct_excessive_bools, reason = "these are independent facts")]
 pub struct Records {
     /// The highest revision that was reported as stored since the last restore. It is updated whenever the status
     /// changes for another reason.
@@ -22,7 +23,7 @@ pub struct Records {
     /// The last recovery that could not restore all stored changes, until that is acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dropped_changes: Option<DroppedChanges>,
-    /// When backups were found to have disappeared from the store. Set while the condition BackupHealthy reports it.
+    /// When backups were found to have disappeared from the store. Set for a day.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backups_lost: Option<Time>,
     /// True while Backup objects exist whose backups were lost with their volume.
@@ -91,6 +92,27 @@ pub struct Records {
     /// The release of the operator that manages the cluster. kubectl etcd warns if its own differs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
+    /// That operator's Lease, as NAMESPACE/NAME. It shows whether the operator is still working.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease: Option<String>,
+    /// True while etcd's authentication is on as spec.auth says.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_authenticated: bool,
+    /// True while the store has writes that etcd has lost without a restore.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_diverged: bool,
+    /// True while the data that the cluster started with is compared with its stores, or is older than they are.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_comparing: bool,
+    /// When the recovery in progress began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovering_since: Option<Time>,
+    /// The metadata.generation for which the cluster is ready.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ready_generation: Option<i64>,
+    /// The metadata.generation for which a rebuild is proven.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rebuildable_generation: Option<i64>,
 }
 
 /// A new member that was given up before it voted.

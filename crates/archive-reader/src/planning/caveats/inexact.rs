@@ -207,8 +207,8 @@ pub(crate) fn is_pending(
 pub(crate) fn pending_message(wanted: Timestamp, seen: Timestamp) -> String {
     let (wanted, seen) = (seconds(wanted), seconds(seen));
     format!(
-        "no change log covers {wanted} yet; the last known state is from {seen}. The log may not have reached that \
-         time, because it is stored only once a minute while etcd is idle; try again in a minute"
+        "no change log covers {wanted} yet; the last known state is from {seen}, and an idle log is stored once a \
+         minute; try again in a minute"
     )
 }
 

@@ -98,8 +98,8 @@ impl Holders {
         };
         let Some(moved) = names(moved.map(|(key, _)| key)) else {
             let text = format!(
-                "keys with leases are restored: if one is a lock or leader key, keep its former holder stopped until the \
-                 lease expires. These may have changed hands since ({}): {}",
+                "restored keys with leases may have changed hands since ({}), so keep the former holder of any lock \
+                 stopped until its lease expires: {}",
                 limit?,
                 names(self.keys.keys())?
             );
@@ -107,7 +107,7 @@ impl Holders {
         };
         let others = limit.map(|limit| format!(", and perhaps others ({limit})"));
         let text = format!(
-            "these keys with leases changed hands later, so a former leader or lock holder gets them back: {moved}{}",
+            "these keys with leases changed hands later, so restoring them revives a former leader or lock holder: {moved}{}",
             others.unwrap_or_default()
         );
         Some(MovedLocks { text, is_certain: true })

@@ -62,7 +62,7 @@ pub(super) fn fits(member: &[u8]) -> bool {
 
 /// libdeflate is C, and these are stored bytes. It gets exactly as much room as the trailer announces.
 fn decode(member: &[u8], raw: &mut Vec<u8>) -> Result<(), &'static str> {
-    const WRONG_LENGTH: &str = "a gzip member has the wrong length";
+    const WRONG_LENGTH: &str = "a block has the wrong length";
     let (Some(length), Some((_, shorter)), Some(field)) =
         (raw_length(member), member.split_last(), member.last_chunk::<4>())
     else {
@@ -73,7 +73,7 @@ fn decode(member: &[u8], raw: &mut Vec<u8>) -> Result<(), &'static str> {
     match inflate.gzip_decompress(member, raw) {
         Ok(written) if written == length => {}
         Ok(_) | Err(DecompressionError::InsufficientSpace) => return Err(WRONG_LENGTH),
-        Err(DecompressionError::BadData) => return Err("a gzip member or its checksum is invalid"),
+        Err(DecompressionError::BadData) => return Err("a block or its checksum is invalid"),
     }
     // libdeflate ignores what follows a trailer, so a member that ends early also decodes without its last byte.
     let ends_early = contains_trailer(shorter, raw, *field)

@@ -164,7 +164,7 @@ async fn started<T: Send + 'static>(
 fn may_be_revoked(error: &Error) -> bool {
     matches!(
         error,
-        Error::Credentials(_)
+        Error::Credentials { .. }
             | Error::NoCredentials(_)
             | Error::Denied { .. }
             | Error::NoBucket(_)

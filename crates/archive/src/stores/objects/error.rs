@@ -21,8 +21,7 @@ const NO_HARD_LINKS: &str = "the file system does not support hard links";
 pub(super) fn translate_read(store: &str, key: &str, error: Foreign) -> Error {
     let detail = without_xml(&chain(&error));
     let says = |hits: &[&str]| hits.iter().any(|hit| detail.contains(hit));
-    // Leaves out the words of `object_store`, which name the wrong cause.
-    let answer = detail.split_once("status code: ").map_or(&*detail, |(_, answer)| answer);
+    let answer = cause(&detail);
     if says(&["BlobArchived", "BlobBeingRehydrated"]) {
         Error::archived(key, answer)
     } else if says(&["KeyVaultEncryptionKeyNotFound", "Cloud KMS key is disabled"]) {
@@ -35,31 +34,46 @@ pub(super) fn translate_read(store: &str, key: &str, error: Foreign) -> Error {
 /// `store` is the store's name, `what` the call and its object.
 #[expect(clippy::needless_pass_by_value, reason = "as map_err gives it")]
 pub(in crate::stores) fn translate(store: &str, what: &str, error: Foreign) -> Error {
-    let detail = || without_xml(&chain(&error));
-    if let Some(error) = ca_bundle::refused("the store", &detail()) {
+    let detail = without_xml(&chain(&error));
+    tracing::debug!(target: "archive::objects", "{what}: {detail}");
+    if let Some(error) = ca_bundle::refused(store, &detail) {
         return error;
     }
     if let Some(error) = ProxyError::among_causes(&error) {
-        return error.to_error(detail());
+        return error.to_error(format!("{store}: {}", cause(&detail)));
     }
     match &error {
         _ if io_error(&error).is_some_and(|io| io.kind() != io::ErrorKind::NotFound) => {
-            from_io(what, &error)
+            from_io(store, what, &error)
         }
-        Foreign::NotFound { .. } if is_about_bucket(&detail()) => Error::NoBucket(store.to_owned()),
+        Foreign::NotFound { .. } if is_about_bucket(&detail) => Error::NoBucket(store.to_owned()),
         Foreign::NotFound { path, .. } => Error::NotFound(path.clone()),
         // Azure may answer with a failed precondition. The only condition in our requests is "if absent".
         Foreign::AlreadyExists { path, .. } | Foreign::Precondition { path, .. } => {
             Error::AlreadyExists(path.clone())
         }
-        _ if is_about_key(&detail()) => Error::Credentials(detail()),
-        Foreign::PermissionDenied { .. } => Error::denied(what, detail()),
-        Foreign::Unauthenticated { .. } => Error::Credentials(detail()),
-        Foreign::NotSupported { .. } | Foreign::NotImplemented { .. } => {
-            Error::Unsupported(detail())
+        _ if is_about_key(&detail) => refused(store, &detail),
+        Foreign::PermissionDenied { .. } => {
+            Error::denied(what, format!("{store}: {}", cause(&detail)))
         }
-        _ => from_text(store, what, detail()),
+        Foreign::Unauthenticated { .. } => refused(store, &detail),
+        Foreign::NotSupported { .. } | Foreign::NotImplemented { .. } => Error::Unsupported(detail),
+        _ => from_text(store, what, &detail),
     }
+}
+
+/// The answer of the server or the system. It leaves out the words of `object_store`, which may name the wrong cause,
+/// and the URL, the duration and the ID of the request, which differ with each attempt.
+fn cause(detail: &str) -> &str {
+    let request =
+        detail.split_once("Error performing ").and_then(|(_, rest)| rest.split_once(" - "));
+    let answer = detail.split_once("status code: ").or(request).map_or(detail, |(_, it)| it);
+    let answer = answer.trim_start_matches("Generic LocalFileSystem error: ");
+    answer.split_once(" RequestId:").map_or(answer, |(it, _)| it)
+}
+
+fn refused(store: &str, detail: &str) -> Error {
+    Error::Credentials { store: store.to_owned(), answer: cause(detail).to_owned() }
 }
 
 /// The operating system's error among the causes.
@@ -74,8 +88,8 @@ fn io_error<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a io::Error> {
     None
 }
 
-fn from_io(what: &str, error: &Foreign) -> Error {
-    let detail = chain(error);
+fn from_io(store: &str, what: &str, error: &Foreign) -> Error {
+    let detail = cause(&chain(error)).to_owned();
     let kind = io_error(error).map_or(io::ErrorKind::Other, io::Error::kind);
     let errno = io_error(error).and_then(Errno::from_io_error);
     if let Some(errno) = errno.filter(|errno| lacks_hard_links(*errno, &detail)) {
@@ -105,7 +119,7 @@ fn from_io(what: &str, error: &Foreign) -> Error {
         | io::ErrorKind::UnexpectedEof
         | io::ErrorKind::HostUnreachable
         | io::ErrorKind::NetworkUnreachable
-        | io::ErrorKind::StaleNetworkFileHandle => Error::Unavailable(detail),
+        | io::ErrorKind::StaleNetworkFileHandle => Error::Unavailable(format!("{store}: {detail}")),
         _ => Error::Other { what: what.to_owned(), detail },
     }
 }
@@ -124,9 +138,11 @@ fn is_about_bucket(text: &str) -> bool {
         .any(|hit| text.contains(hit))
 }
 
-/// Azure refuses a wrong key with 403, like a missing permission.
+/// Azure refuses a wrong key with 403, like a missing permission, and Google's token service with 400.
 fn is_about_key(text: &str) -> bool {
-    ["AuthenticationFailed", "failed to authenticate"].iter().any(|hit| text.contains(hit))
+    ["AuthenticationFailed", "failed to authenticate", "invalid_grant"]
+        .iter()
+        .any(|hit| text.contains(hit))
 }
 
 /// Whether a retention policy or a hold has refused a deletion. GCS answers 403 with a code. An answer in a batch of
@@ -157,12 +173,13 @@ fn without_xml(text: &str) -> String {
 }
 
 /// Answers of servers, and errors of the connection.
-fn from_text(store: &str, what: &str, detail: String) -> Error {
-    let says = |hits: &[&str]| hits.iter().any(|hit| detail.contains(hit));
-    if is_about_bucket(&detail) {
+fn from_text(store: &str, what: &str, text: &str) -> Error {
+    let says = |hits: &[&str]| hits.iter().any(|hit| text.contains(hit));
+    let detail = format!("{store}: {}", cause(text));
+    if is_about_bucket(text) {
         Error::NoBucket(store.to_owned())
     } else if says(&["401 Unauthorized"]) {
-        Error::Credentials(detail)
+        refused(store, text)
     } else if says(&["403 Forbidden", "(code: 403)"]) {
         Error::denied(what, detail)
     } else if says(&["429 Too Many Requests", "503 Service", "SlowDown", "ServerBusy"]) {
@@ -240,6 +257,19 @@ mod tests {
         let words =
             "403 Forbidden: AuthenticationFailed: Server failed to authenticate the request.)";
         assert!(error.to_string().contains(words), "{error}");
+    }
+
+    #[test]
+    fn a_revoked_key_is_reported_without_the_request() {
+        for (store, status, body) in [
+            ("gs://b", "400 Bad Request", "invalid_grant"),
+            ("az://a/b", "403 Forbidden", "AuthenticationFailed\nRequestId:7\nTime:now"),
+        ] {
+            let text = translate(store, "listing x", answered(status, body)).to_string();
+            let code = body.lines().next().unwrap();
+            let start = format!("{store} does not accept the credentials ({status}: {code}); ");
+            assert!(text.starts_with(&start), "{text}");
+        }
     }
 
     #[test]

@@ -21,6 +21,8 @@ const REGION_HEADER: &str = "x-amz-bucket-region";
 #[derive(Debug, Default)]
 pub(super) struct Endpoint {
     pub(super) url: String,
+    /// Such as `s3://backups`. It includes an endpoint that was set, because that may lead to the wrong store.
+    pub(super) bucket: String,
     /// The region for which requests are signed.
     pub(super) region: String,
     /// Whether the URL wrongly contains the name of the bucket, which the SDK adds.
@@ -35,8 +37,12 @@ impl Endpoint {
             let first = url.host_str().and_then(|host| host.split('.').next());
             last == Some(bucket) || (first == Some(bucket) && url.host_str() != Some(bucket))
         });
+        let bucket = match &endpoint {
+            Some(url) => format!("s3://{bucket} at {url}"),
+            None => format!("s3://{bucket}"),
+        };
         let url = endpoint.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
-        Self { url, region: region.to_owned(), names_the_bucket }
+        Self { url, bucket, region: region.to_owned(), names_the_bucket }
     }
 }
 

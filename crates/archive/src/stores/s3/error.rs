@@ -49,7 +49,7 @@ where
             failed => failed,
         },
         SdkError::DispatchFailure(failure) if failure.is_timeout() => {
-            Error::Unavailable(format!("{what}: the connection to {} timed out", endpoint.url))
+            Error::Unavailable(format!("{what}: the connection to {} timed out", endpoint.bucket))
                 .into()
         }
         _ => {
@@ -107,7 +107,7 @@ fn no_answer(endpoint: &Endpoint, detail: &str, proxy: Option<&ProxyError>) -> E
             "{address} does not support TLS; use {plain} as the endpoint, or another port"
         ));
     }
-    let detail = format!("{address}: {detail}");
+    let detail = format!("{}: {detail}", endpoint.bucket);
     match proxy {
         Some(proxy) => proxy.to_error(detail),
         None => Error::Unavailable(detail),

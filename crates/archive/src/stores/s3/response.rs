@@ -62,7 +62,7 @@ impl<'a> Response<'a> {
 
     /// The message if another server answers than the intended store.
     fn wrong_address(&self, store: &str, endpoint: &Endpoint, call: Call) -> Option<String> {
-        let Endpoint { url: address, region: ours, names_the_bucket } = endpoint;
+        let Endpoint { url: address, region: ours, names_the_bucket, .. } = endpoint;
         let Self { status, code, .. } = *self;
         let redirects = (300..400).contains(&status);
         let is_about_region = redirects
@@ -113,8 +113,9 @@ impl<'a> Response<'a> {
             return Error::WrongAddress(sentence);
         }
         let what = call.on(key);
-        // The keys and the bucket may be right, but belong to another store than the one that was asked.
-        let answer = format!("{}, from {}", self.words(), endpoint.url);
+        let answer = format!("{}, from {}", self.words().trim_end_matches('.'), endpoint.bucket);
+        let refused =
+            || Error::Credentials { store: endpoint.bucket.clone(), answer: self.words() };
         match self.code {
             "NoSuchKey" | "NoSuchUpload" | "NoSuchVersion" => Error::NotFound(key.to_owned()),
             "NoSuchBucket" => Error::NoBucket(format!("at {}, {store}", endpoint.url)),
@@ -126,7 +127,7 @@ impl<'a> Response<'a> {
             | "TokenRefreshRequired"
             | "AuthorizationHeaderMalformed"
             | "InvalidSecurity"
-            | "RequestTimeTooSkewed" => Error::Credentials(answer),
+            | "RequestTimeTooSkewed" => refused(),
             "InvalidObjectState" if call.is_read() => Error::archived(key, &self.words()),
             code if call.is_read() && is_about_kms_key(code) => {
                 Error::kms_key_unusable(key, &self.words())
@@ -139,12 +140,12 @@ impl<'a> Response<'a> {
             | "ThrottlingException"
             | "RequestLimitExceeded"
             | "TooManyRequests"
-            | "ServerBusy" => Error::Throttled(self.words()),
+            | "ServerBusy" => Error::Throttled(answer),
             "RequestTimeout" => Error::Timeout(what),
             "QuotaExceeded"
             | "QuotaExceededException"
             | "InsufficientStorage"
-            | "XMinioStorageFull" => Error::Full(self.words()),
+            | "XMinioStorageFull" => Error::Full(answer),
             "PreconditionFailed" => Error::AlreadyExists(key.to_owned()),
             // Another conditional put of this key is running, perhaps the first try of this call. "On a 409
             // failure you should retry the upload" (AWS, `PutObject`).
@@ -157,13 +158,13 @@ impl<'a> Response<'a> {
             {
                 Error::Unsupported("listing versions in the format of S3".to_owned())
             }
+            _ if self.status == 401 => refused(),
             _ => self.by_status(what, answer, call, key),
         }
     }
 
     fn by_status(&self, what: String, detail: String, call: Call, key: &str) -> Error {
         match self.status {
-            401 => Error::Credentials(detail),
             // Amazon's message already names the permission.
             403 if self.message.contains("s3:") || self.message.contains("kms:") => {
                 Error::denied(what, detail)

@@ -1,9 +1,9 @@
 //! What the backups bring back once no member is left.
 
 use api::decisions::rebuild::{
-    Site, lost_with_kubernetes, needs_command, needs_copy, why_restore_is_unproven,
+    Site, lost_with_kubernetes, needs_command, needs_copy, sites, why_restore_is_unproven,
 };
-use api::names::condition::{REBUILDABLE, status};
+use api::names::condition::REBUILDABLE;
 use api::resources::Cluster;
 use api::resources::spec::{BackupPolicy, QuorumLossPolicy};
 use api::resources::status::ClusterStatus;
@@ -11,8 +11,6 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::answer::{Forecast, Outcome, listed};
-use crate::status::freshness::is_outdated;
-use crate::status::placement::Placement;
 use crate::status::text;
 
 /// The default of `changeLog.maxLoss`.
@@ -27,10 +25,12 @@ pub(super) struct Backups<'a> {
 }
 
 impl Backups<'_> {
-    pub fn without_members(&self, placement: &Placement) -> Forecast {
+    pub fn without_members(&self) -> Forecast {
         let spec = &self.cluster.spec;
-        let Some(policy) = &spec.backup else { return no_backups() };
-        if let Some(why) = self.outdated().or_else(|| why_restore_is_unproven(self.status)) {
+        let Some(policy) = spec.backup.as_ref().filter(|_| self.is_stored()) else {
+            return self.no_backups();
+        };
+        if let Some(why) = why_restore_is_unproven(self.status) {
             return Forecast::new(Outcome::Unproven, why);
         }
         let reads_nodes = self.status.records().reads_nodes;
@@ -47,7 +47,7 @@ impl Backups<'_> {
         }
         let notes = applicable([
             (
-                matches!(placement.first_bucket, None | Some(Site::Inside)),
+                matches!(sites(policy, self.status), [None | Some(Site::Inside), _]),
                 "the first store is in this Kubernetes, and must not be lost with the members' nodes",
             ),
             (
@@ -66,34 +66,41 @@ impl Backups<'_> {
         }
     }
 
-    /// The operator's answer. The user may be allowed to see the Service of a bucket that the operator is not.
-    pub fn without_kubernetes(&self, placement: &Placement) -> Forecast {
-        let Some(policy) = &self.cluster.spec.backup else { return no_backups() };
-        if let Some(why) = lost_with_kubernetes(placement.sites()) {
+    pub fn without_kubernetes(&self) -> Forecast {
+        let Some(policy) = self.cluster.spec.backup.as_ref().filter(|_| self.is_stored()) else {
+            return self.no_backups();
+        };
+        let sites = sites(policy, self.status);
+        if let Some(why) = lost_with_kubernetes(sites) {
             return Forecast::new(Outcome::NothingBack, why);
         }
-        if let Some(why) = self.outdated() {
-            return Forecast::new(Outcome::Unproven, why);
+        let answer = self
+            .status
+            .conditions
+            .iter()
+            .find(|it| it.type_ == REBUILDABLE)
+            .map(|it| it.message.clone());
+        if self.status.records().rebuildable_generation.is_none() {
+            return Forecast::new(
+                Outcome::Unproven,
+                answer
+                    .as_deref()
+                    .unwrap_or("the operator has not said whether a rebuild would work"),
+            );
         }
-        let Some(answer) = self.status.conditions.iter().find(|it| it.type_ == REBUILDABLE) else {
-            let why = "the operator has not said whether a rebuild would work; if the cluster is running, upgrade the \
-                       operator";
-            return Forecast::new(Outcome::Unknown, why);
-        };
-        if answer.status != status::TRUE {
-            return Forecast::new(Outcome::Unproven, &answer.message);
-        }
-        let forecast = if placement.sites().contains(&Some(Site::Outside)) {
-            self.rebuild(policy, placement)
+        let forecast = if sites.contains(&Some(Site::Outside)) {
+            self.rebuild(policy)
         } else {
-            let why = "cannot tell whether the bucket is outside this Kubernetes";
-            Forecast::new(Outcome::Unknown, why)
+            Forecast::new(
+                Outcome::Unknown,
+                "the bucket may be inside this Kubernetes; if it is not, set site: Outside beside its endpoint",
+            )
         };
-        Forecast { notes: vec![answer.message.clone()], ..forecast }
+        Forecast { notes: answer.into_iter().collect(), ..forecast }
     }
 
-    fn rebuild(&self, policy: &BackupPolicy, placement: &Placement) -> Forecast {
-        let (spec, sites) = (&self.cluster.effective_spec(), placement.sites());
+    fn rebuild(&self, policy: &BackupPolicy) -> Forecast {
+        let (spec, sites) = (&self.cluster.effective_spec(), sites(policy, self.status));
         let is_from_manifest = spec.restore.as_ref().is_some_and(|it| it.if_no_backup.is_some());
         let needs_export = needs_command(&self.cluster.name_any(), spec);
         let step = match (is_from_manifest, needs_export) {
@@ -103,7 +110,7 @@ impl Backups<'_> {
             (false, _) => "once you have applied it again and answered its question",
         };
         let reads_copy =
-            needs_copy(sites) || !is_from_manifest && placement.copy == Some(Site::Outside);
+            needs_copy(sites) || !is_from_manifest && matches!(sites, [_, Some(Site::Outside)]);
         let lost = self.lost_writes(policy, if reads_copy { COPY_SECONDS } else { 0.0 });
         Forecast {
             needs_user: !is_from_manifest || needs_export || sites.contains(&Some(Site::Inside)),
@@ -111,8 +118,17 @@ impl Backups<'_> {
         }
     }
 
-    fn outdated(&self) -> Option<&'static str> {
-        is_outdated(self.cluster, self.status, self.now).then_some("the status is out of date")
+    fn is_stored(&self) -> bool {
+        self.status.backup_service_status.as_ref().is_some_and(|it| it.recent_backup.is_some())
+    }
+
+    fn no_backups(&self) -> Forecast {
+        let why = if self.cluster.spec.backup.is_some() {
+            "no backup is stored yet"
+        } else {
+            "there are no backups; set spec.backup"
+        };
+        Forecast::new(Outcome::NothingBack, why)
     }
 
     /// The writes that a store lacks if it is `delay` seconds behind the first one.
@@ -127,10 +143,6 @@ impl Backups<'_> {
         let age = service.recent_backup.map(|recent| text::age(&recent.creation_time, self.now));
         format!("the writes since the newest backup ({})", age.unwrap_or_default())
     }
-}
-
-fn no_backups() -> Forecast {
-    Forecast::new(Outcome::NothingBack, "there are no backups; set spec.backup")
 }
 
 /// The texts whose condition holds.

@@ -7,7 +7,7 @@ use api::resources::spec::StorageType;
 use api::resources::status::{ClusterStatus, Health, MemberStatus, Role};
 
 use super::answer::{Forecast, Outcome, listed};
-use crate::status::placement::{Placement, ZONE_LABEL};
+use crate::status::placement::{ZONE_LABEL, Zones};
 
 pub(super) struct Voters<'a> {
     cluster: &'a Cluster,
@@ -47,8 +47,8 @@ impl<'a> Voters<'a> {
         }
     }
 
-    pub fn without_a_zone(&self, placement: &'a Placement) -> Forecast {
-        let zones = match &placement.zones {
+    pub fn without_a_zone(&self, zones: &'a Zones) -> Forecast {
+        let zones = match zones {
             Ok(zones) => zones,
             Err(why) => return self.unknown(why),
         };

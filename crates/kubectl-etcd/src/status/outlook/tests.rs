@@ -1,4 +1,6 @@
 use api::decisions::rebuild::Site;
+use api::names::reason::Reason;
+use api::resources::status::Problem;
 use serde_json::{Value, json};
 
 use super::answer::Outcome::{
@@ -13,7 +15,7 @@ const PROMISE: &str = "the newest backup would rebuild this cluster; etcd-backup
 /// The production example, with a member in each of three zones.
 struct Case {
     cluster: Value,
-    placement: Placement,
+    zones: Zones,
 }
 
 fn production() -> Case {
@@ -21,27 +23,20 @@ fn production() -> Case {
     let mut cluster: Value = serde_saphyr::from_multiple(example).unwrap().pop().unwrap();
     let member = |(number, node)| json!({"name": format!("kv-{number}"), "role": "Follower", "health": "Healthy", "node": node});
     let members = [(0, "a1"), (1, "b1"), (2, "c1")].map(member);
-    let condition = |type_| json!({"type": type_, "status": "True", "reason": "Fine", "message": "", "lastTransitionTime": NOW});
+    let promise = json!({"type": "Rebuildable", "status": "True", "reason": "Fine", "message": PROMISE, "lastTransitionTime": NOW});
     cluster["metadata"]["generation"] = json!(1);
     cluster["status"] = json!({
-        "observedGeneration": 1, "memberStatuses": members, "records": {"readsNodes": true},
-        "conditions": [condition("BackupHealthy"), condition("RestoreProven"), condition("Rebuildable")],
+        "observedGeneration": 1, "memberStatuses": members, "served": true,
+        "records": {"readsNodes": true, "rebuildableGeneration": 1, "lease": "a/b"},
+        "conditions": [promise],
         "backupServiceStatus": {
-            "backups": 1, "backupSize": 1, "changeLog": {"since": NOW},
+            "site": "Outside", "backups": 1, "backupSize": 1, "changeLog": {"since": NOW},
             "recentBackup": {"creationTime": "2026-11-24T02:50:00Z", "size": 1, "version": "3.6.16",
                              "timeTookInSecond": 1, "id": "b", "revision": 812},
         },
     });
-    cluster["status"]["conditions"][2]["message"] = json!(PROMISE);
     let zones = ["a1", "a2", "b1", "c1"].map(|node| (node.to_owned(), node[..1].to_owned()));
-    Case {
-        cluster,
-        placement: Placement {
-            zones: Ok(zones.into()),
-            first_bucket: Some(Site::Outside),
-            copy: None,
-        },
-    }
+    Case { cluster, zones: Ok(zones.into()) }
 }
 
 impl Case {
@@ -51,14 +46,24 @@ impl Case {
         self
     }
 
-    fn stores(mut self, first_bucket: Option<Site>, copy: Option<Site>) -> Self {
-        (self.placement.first_bucket, self.placement.copy) = (first_bucket, copy);
-        self
+    fn stores(self, first: Option<Site>, copy: Option<Site>) -> Self {
+        self.with(
+            "/spec/backup/storageType",
+            if first.is_some() { "S3" } else { "PersistentVolume" },
+        )
+        .with("/spec/backup/copy", copy.map(|_| json!({"s3": {"bucket": "far"}})))
+        .with("/status/backupServiceStatus/site", json!(first))
+        .with("/status/backupServiceStatus/copySite", json!(copy))
     }
 
     fn answers(&self) -> Vec<Answer> {
         let cluster = serde_json::from_value(self.cluster.clone()).unwrap();
-        answers(&cluster, &self.placement, NOW.parse().unwrap())
+        answers(
+            &cluster,
+            &crate::status::verdict::complete(&cluster, None),
+            &self.zones,
+            NOW.parse().unwrap(),
+        )
     }
 
     fn outcomes(&self) -> Vec<Outcome> {
@@ -113,27 +118,21 @@ fn without_a_spare_voter_any_loss_means_downtime_and_no_move_is_promised() {
 fn zones_that_cannot_be_read_are_unknown() {
     let mut case = production().with("/status/memberStatuses/1/node", "unlabelled");
     assert_eq!(case.outcomes()[..3], [Unaffected, Unaffected, Unknown]);
-    case.placement.zones = Err("you may not read nodes".into());
+    case.zones = Err("you may not read nodes".into());
     case.says("a zone       unknown: you may not read nodes");
 }
 
 #[test]
 fn nothing_is_promised_without_evidence() {
-    for (pointer, value) in [
-        ("/status/conditions/0/status", json!("Unknown")),
-        ("/status/conditions/0/status", json!("False")),
-        ("/status/conditions", json!([])),
-        ("/status/conditions/1/reason", json!("DrillFailed")),
-        ("/status/backupServiceStatus/recentBackup", json!(null)),
-    ] {
-        assert_eq!(production().with(pointer, value).outcomes()[3], Unproven, "{pointer}");
+    for reason in [Reason::SidecarUnreachable, Reason::Denied, Reason::DrillFailed] {
+        let case = production().with("/status/problems", json!([Problem::new(reason, "why")]));
+        assert_eq!(case.outcomes()[3], Unproven, "{reason:?}");
     }
-    for (pointer, value) in [
-        ("/status/backupServiceStatus/next", json!("2026-11-24T02:00:00Z")),
-        ("/metadata/generation", json!(2)),
-    ] {
-        assert_eq!(production().with(pointer, value).outcomes()[3..], [Unproven; 2], "{pointer}");
-    }
+    assert_eq!(production().with("/metadata/generation", 2).outcomes(), [Unknown; 5]);
+    assert_eq!(
+        production().with("/status/backupServiceStatus/recentBackup", ()).outcomes()[3..],
+        [NothingBack; 2]
+    );
     assert_eq!(production().with("/spec/backup", ()).outcomes()[3..], [NothingBack; 2]);
 }
 
@@ -175,15 +174,13 @@ fn only_the_operator_promises_a_rebuild() {
     for restore in [json!(null), json!({"ifNoBackup": "Wait"})] {
         let case = || production().with("/spec/restore", restore.clone());
         assert_eq!(case().outcomes()[4], Rebuild);
-        for status in ["False", "Unknown"] {
-            case()
-                .with("/status/conditions/2/status", status)
-                .with("/status/conditions/2/message", "too small: raise it")
-                .says("Kubernetes   NOT PROVEN: too small: raise it");
-        }
-        let unanswered = case().with("/status/conditions/2/type", "Other");
-        assert_eq!(unanswered.outcomes()[3..], [Recovery, Unknown]);
-        unanswered.says("the operator has not said");
+        let unproven = || case().with("/status/records/rebuildableGeneration", ());
+        unproven()
+            .with("/status/conditions/0/message", "too small: raise it")
+            .says("Kubernetes   NOT PROVEN: too small: raise it");
+        unproven()
+            .with("/status/conditions", json!([]))
+            .says("NOT PROVEN: the operator has not said");
     }
 }
 
@@ -194,12 +191,4 @@ fn a_rebuild_from_git_needs_the_user_only_for_generated_secrets() {
     assert!(from_git().answers()[4].forecast.needs_user);
     let own_key = from_git().with("/spec/backup/encryption", json!({"keySecret": "k"}));
     assert!(!own_key.answers()[4].forecast.needs_user);
-}
-
-#[test]
-fn conditions_of_an_earlier_spec_prove_nothing() {
-    production()
-        .with("/status/conditions/1/type", "Available")
-        .with("/status/conditions/1/observedGeneration", 0)
-        .says("the status is out of date");
 }

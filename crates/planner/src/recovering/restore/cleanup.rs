@@ -50,7 +50,7 @@ pub(crate) fn remove_old_members(restoring: RestoreContext<'_>) -> Option<Plan> 
     }
     let loss = QuorumLoss::of(desired, observed, restore.first);
     if !loss.is_lost() {
-        let why = "the recovery is waiting, because it may come back";
+        let why = "the recovery is waiting, because the quorum may come back";
         return Some(wait_for_quorum(desired, observed, &loss, why));
     }
     // Unlike an empty `loss.survivors`, this also requires that no member that was added by hand may hold data.
@@ -78,7 +78,7 @@ pub(crate) fn remove_old_members(restoring: RestoreContext<'_>) -> Option<Plan> 
 fn why_not_listed(archive: &Archive, saved: &BackupRef) -> Option<String> {
     match archive {
         Archive::NoPolicy => Some("the backup policy was removed: set spec.backup again".into()),
-        Archive::Unknown(why) => Some(format!("the backup sidecar does not answer: {why}")),
+        Archive::Unknown(_) | Archive::Diverged => Some(archive.why_unknown()),
         Archive::Known { .. } if archive.holds(saved) => None,
         Archive::Known { .. } => Some(
             "it is missing or damaged, and the remaining backups are older: bring it back".into(),
@@ -105,28 +105,23 @@ fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &Bac
     let unreachable =
         staying().filter(|survivor| survivor.position.is_none()).map(|survivor| survivor.number);
     let unreachable: Vec<u32> = unreachable.collect();
-    if !unreachable.is_empty() || loss.unmanaged.are_left() {
-        return wait(format!(
-            "recovering: newer data than backup {} may still exist, so nothing is deleted until {}",
-            saved.id,
-            recovery::describe_awaited_members(input, loss, &unreachable)
-        ));
+    let backup = format!("backup {}", saved.id);
+    if let Some(why) = recovery::why_wait_for_members(input, loss, &unreachable, &backup) {
+        return wait(why);
     }
     let Some(survivor) = staying().next() else {
-        let left = loss.survivors.iter().map(|survivor| survivor.number);
-        return wait(format!(
-            "recovering: waiting for {}",
-            describe_members(desired, observed, left)
-        ));
+        let left: Vec<u32> = loss.survivors.iter().map(|survivor| survivor.number).collect();
+        let left = describe_members(desired, observed, &left).map_or_default(|it| it.members);
+        return wait(format!("recovering: waiting for {left}"));
     };
+    if observed.archive == Archive::Diverged {
+        return Plan::wait_for_history(Phase::Recovering, &desired.cluster);
+    }
     if let Some(why) = why_not_listed(&observed.archive, saved) {
-        return wait(format!(
-            "recovering: nothing is deleted until backup {} is listed in the store: {why}",
-            saved.id
-        ));
+        return wait(format!("the recovery waits until {backup} is listed in the store: {why}"));
     }
     let why = format!(
-        "deleting pod {}: all of its data is in backup {} (revision {})",
+        "recovering: deleting pod {}, all of whose data is in backup {} (revision {})",
         desired.cluster.member(survivor.number),
         saved.id,
         saved.revision

@@ -5,7 +5,6 @@ use crate::values::input::Input;
 use crate::values::plan::Phase;
 use crate::values::record::{Restore, RestoreCause};
 
-/// A restore whose backup is recorded, with all observations.
 #[derive(Clone, Copy)]
 pub(crate) struct RestoreContext<'a> {
     pub(crate) input: &'a Input,

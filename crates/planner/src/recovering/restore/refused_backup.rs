@@ -25,16 +25,17 @@ pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Pla
     let next = match next_backup(restoring, &refused) {
         Ok(Some(next)) => next.clone(),
         Ok(None) => return all_refused(restoring, refused, &message),
+        Err(_) if input.observed.archive == Archive::Diverged => {
+            return Plan::wait_for_history(Phase::Recovering, &input.desired.cluster);
+        }
         Err(why) => {
-            let message =
-                format!("{message}; waiting for the backup sidecar to list another: {why}");
-            return Plan::wait(Phase::Recovering, Requeue::Later, message);
+            return Plan::wait(Phase::Recovering, Requeue::Later, format!("{message}; {why}"));
         }
     };
     let why = format!(
-        "{message}; restoring {} instead (finished {}): later writes are lost unless a change log has them{}",
-        next.id,
+        "writes after {} are lost unless the change log has them: restoring {} instead{}, because {message}",
         next.finished,
+        next.id,
         unusable_backups::skipped_message(&restoring.input.observed.archive, Some(&next))
     );
     // Also record the newer backups that are skipped as unusable, so that the status lists them.
@@ -80,21 +81,19 @@ fn next_backup<'a>(
             let newest = archive.newest(refused);
             unusable_backups::why_must_wait(archive, newest).map_or(Ok(newest), Err)
         }
-        Archive::Unknown(why) => Err(why.clone()),
-        Archive::NoPolicy => Err("the backup policy was removed".into()),
+        Archive::Unknown(_) | Archive::Diverged => Err(archive.why_unknown()),
+        Archive::NoPolicy => Err("the backup policy was removed: set spec.backup again".into()),
     }
 }
 
 /// Asks the user to choose another backup in `spec.restore`.
 fn ask_for_another_backup(restoring: RestoreContext<'_>, message: &str) -> Plan {
-    let another = match &restoring.input.source {
-        RestoreSource::Before(before) => {
-            format!("choose another one in spec.restore; the one before it is {before}")
-        }
-        _ => "choose another one in spec.restore".to_owned(),
+    let before = match &restoring.input.source {
+        RestoreSource::Before(before) => &format!("; the one before it is {before}"),
+        _ => "",
     };
     let message = format!(
-        "{message}; no other backup is restored automatically, and nothing starts empty: {another}"
+        "{message}; no member starts until you choose another backup in spec.restore{before}"
     );
     Plan::wait(Phase::Failed, Requeue::Later, message)
 }
@@ -103,13 +102,12 @@ fn ask_for_another_backup(restoring: RestoreContext<'_>, message: &str) -> Plan 
 fn unrecoverable(restoring: RestoreContext<'_>, message: &str) -> Plan {
     let why = match restoring.saved {
         Some(saved) => format!(
-            "{message}; backup {} holds the data of the last members, so no older backup is restored in its place",
+            "{message}; backup {} has the latest data, so no older backup is restored in its place",
             saved.id
         ),
-        None if restoring.input.observed.archive.backups().len() > 1 => format!(
-            "{message}; all other backups were refused too (to restore an older one that you have repaired, remove the \
-             newer ones from the store)"
-        ),
+        None if restoring.input.observed.archive.backups().len() > 1 => {
+            format!("{message}; all other backups were refused too")
+        }
         None => format!("{message}; there is no other backup"),
     };
     crate::recovering::recovery::unrecoverable(&why)

@@ -11,7 +11,6 @@ use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::record::{Restore, RestoreStage};
 
-/// Time until a failed backup is ordered again.
 const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(15);
 
 /// Identifies the order of a survivor's backup.
@@ -34,7 +33,7 @@ pub(crate) fn plan(input: &Input, restore: &Restore, saving: SurvivorOrder) -> P
             desired,
             observed,
             &loss,
-            "the recovery is waiting, because it may come back",
+            "the recovery is waiting, because the quorum may come back",
         );
     }
     let member = desired.cluster.member(saving.survivor);
@@ -52,7 +51,8 @@ pub(crate) fn plan(input: &Input, restore: &Restore, saving: SurvivorOrder) -> P
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until: None };
     match &observed.archive {
         Archive::NoPolicy => wait("the backup policy was removed: set spec.backup again"),
-        Archive::Unknown(why) => wait(&format!("the backup sidecar does not answer: {why}")),
+        Archive::Unknown(_) => wait(&observed.archive.why_unknown()),
+        Archive::Diverged => Plan::wait_for_history(Phase::Recovering, &desired.cluster),
         Archive::Known { order: state, .. } => match OrderStep::next(Some(state), &retry, now) {
             OrderStep::Order => order_snapshot(observed, saving, &member)
                 .unwrap_or_else(|| wait("the status does not say for which recovery")),
@@ -90,7 +90,11 @@ fn wait_for_upload(observed: &Observed, member: &str) -> Option<Plan> {
 fn order_snapshot(observed: &Observed, saving: SurvivorOrder, member: &str) -> Option<Plan> {
     let id = observed.record.order_id()?;
     let step = Step::OrderBackup { id, member: Some(saving.survivor) };
-    Some(Plan::act(Phase::Recovering, step, format!("backing up the data of {member}")))
+    Some(Plan::act(
+        Phase::Recovering,
+        step,
+        format!("recovering from a lost quorum: backing up the data of {member}"),
+    ))
 }
 
 /// Raises the recorded count of orders, so that the next reconcile orders a new backup.

@@ -13,7 +13,6 @@ use crate::values::observed::Member;
 use crate::values::plan::{PlannedStep, Step};
 use crate::values::version::Version;
 
-/// The size in bytes below which a database is not worth defragmenting.
 const MIN_SIZE: u64 = 100_000_000;
 /// A database with more free space than this, in percent, is defragmented. The value is a trade-off:
 /// defragmenting blocks the member, so it must free a large part of the file.

@@ -24,8 +24,7 @@ const COMPACT_AGAIN_AFTER: SignedDuration = SignedDuration::from_mins(5);
 /// The sidecar checks once a minute how far the change log reaches. After this long, a log that is behind is stuck.
 const LOG_TIMEOUT: SignedDuration = SignedDuration::from_mins(3);
 
-/// Whether a NOSPACE alarm is active.
-pub(super) fn is_full(view: &ClusterView<'_>) -> bool {
+pub(crate) fn is_full(view: &ClusterView<'_>) -> bool {
     alarm(view).is_some()
 }
 
@@ -55,7 +54,7 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
     if let Some(database) = unshrinkable(view) {
         let (raise, cluster) = ("raise spec.etcd.quotaBackendBytes", &view.desired.cluster);
         return Err(match space.usage.map(|usage| percent(usage.live, database.quota)) {
-            None => format!("measuring whether a compaction would make room; otherwise, {raise}"),
+            None => "measuring whether a compaction would make room".to_owned(),
             Some(_) if space.spare_history().is_some() => {
                 format!("a compaction would make room: run {}", resolve_command(cluster))
             }
@@ -67,14 +66,16 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
     if let Some((version, fix)) = shrinkable.find_map(|(&number, _)| data_loss_bug(view, number)) {
         // A quarter more quota brings a full database below `MAX_SIZE_PERCENT`.
         return Err(format!(
-            "the database is full, but it is not defragmented, because etcd {version} can lose data when it is \
-             defragmented; raise spec.etcd.quotaBackendBytes by a quarter, then upgrade to {fix} or later \
-             (spec.version)"
+            "etcd {version} can lose data when it is defragmented: raise spec.etcd.quotaBackendBytes by a quarter, \
+             then upgrade to {fix} or later (spec.version)"
         ));
     }
     // `defragment` also passes the member's number to both closures. It returns `None` if it has no step to take.
     let why = |_, database: &Database| {
-        format!("it is full, and at least {} % of its database is free", free_percent(database))
+        format!(
+            "this frees at least {} % of its database, and writes resume once every member has room",
+            free_percent(database)
+        )
     };
     Ok(defragment(view, |_, database| may_shrink(view, database), why)
         .or_else(|| clear_alarm(view)))
@@ -174,7 +175,6 @@ impl Database {
     }
 }
 
-/// `part` in percent of `whole`, rounded up.
 fn percent(part: u64, whole: u64) -> u64 {
     let percent = (u128::from(part) * 100).div_ceil(u128::from(whole.max(1)));
     u64::try_from(percent).unwrap_or(u64::MAX)

@@ -14,7 +14,6 @@ use crate::values::observed::{Member, Observed};
 use crate::values::plan::{Decision, ImageToPull, RecordChange, Step};
 use crate::values::revision::{PullState, Refusal, Rollout};
 
-/// Time until a failed backup is ordered again.
 const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(30);
 /// How long the rollout waits if Kubernetes refuses the pod that pulls the image. A quota, for example, may soon have
 /// room.
@@ -117,8 +116,8 @@ fn back_up_and_start(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     let wait = |why: &str| Err(format!("no member is changed until a backup is stored: {why}"));
     let order = match &view.observed.archive {
         Archive::NoPolicy => return start_rolling(rollout.clone()),
-        Archive::Unknown(why) => {
-            return wait(&format!("the backup sidecar does not answer: {why}"));
+        it @ (Archive::Unknown(_) | Archive::Diverged) => {
+            return wait(&it.why_unknown());
         }
         Archive::Known { order, .. } => order,
     };

@@ -9,20 +9,24 @@ use crate::running::rollout::refusal::{Refused, refusal_needs_user};
 use crate::running::rollout::target::target;
 use crate::values::desired::Desired;
 use crate::values::observed::Observed;
+use crate::values::plan::StoppedRollout;
 
 /// Why the members do not get the spec's image or template.
-pub fn rollout_problem(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
-    let problems = [problem(desired, observed, now), failed_template(desired, observed)];
-    let problems: Vec<String> = problems.into_iter().flatten().collect();
-    (!problems.is_empty()).then(|| problems.join("; "))
+pub(crate) fn stopped(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<StoppedRollout> {
+    let why = problem(desired, observed, now).or_else(|| failed_template(desired, observed))?;
+    Some(StoppedRollout { why, needs_user: needs_user(desired, observed, now) })
 }
 
-/// Whether the [`rollout_problem`] stays until a person acts: the image or the template has failed, or a policy refuses
+/// Whether the problem stays until a person acts: the image or the template has failed, or a policy refuses
 /// the new pod.
 ///
 /// Waiting for a node, a volume or an image does not count. Nor does a stopped rollout whose spec has changed since,
 /// because it is about to start over.
-pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+fn needs_user(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     // A `None` counts as unchanged: `target(..).to` is `None` if the wanted version is unknown, and `rollout.template`
     // is `None` in records of earlier releases.
     let has_stopped = observed.record.rollout.as_ref().is_some_and(|rollout| {
@@ -37,17 +41,16 @@ pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp
 }
 
 /// Why new pods do not get the spec's template.
-pub(crate) fn failed_template(desired: &Desired, observed: &Observed) -> Option<String> {
+fn failed_template(desired: &Desired, observed: &Observed) -> Option<String> {
     let failed = observed.record.failed_template.as_ref();
     let failed = failed.filter(|_| template_for_new_pods(desired, observed) != desired.template)?;
     Some(format!(
-        "new pods get the last good template, because the last change to spec.pod or spec.etcd failed: {}; correct \
-         it, or to retry, revert it and apply it again",
+        "the last change to spec.pod or spec.etcd failed, so new pods do not get it: {}; correct it, or to retry, \
+         revert it and apply it again",
         failed.why
     ))
 }
 
-/// Why the rollout does not go on.
 pub(super) fn problem(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
     let rollout = observed.record.rollout.as_ref()?;
     let name = rollout.name();
@@ -93,5 +96,5 @@ fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> Str
         "correct spec.storage or spec.pod, or make room for one more pod"
     };
     let old = desired.cluster.member(old);
-    format!("{new} is meant to replace {old} ({why}), and all members stay until it does: {remedy}")
+    format!("{new} is meant to replace {old} ({why}): {remedy}")
 }

@@ -41,7 +41,6 @@ impl Refused {
         }
     }
 
-    /// Tells the user what to do.
     pub(super) fn remedy(self) -> &'static str {
         match self {
             Self::ClaimOverQuota | Self::PodOverQuota => "raise the quota, or revert the change",

@@ -207,11 +207,13 @@ fn record_failed_template(
             let why = failure::template_failure(desired, observed, number, revision, now)
                 .filter(|_| is_missing(number))?;
             let name = desired.cluster.member(number);
-            Some(format!("{name} does not start in a pod with this template: {why}"))
+            Some(format!("{name} does not start with the new settings: {why}"))
         })
     };
     let why = refusal.or_else(failure)?;
-    let message = format!("new pods get the last good template: {why}");
+    let message = format!(
+        "the last change of the spec is stopped, and new pods keep the previous settings: {why}"
+    );
     let failed = FailedTemplate { template: desired.template.clone(), why };
     Some((Step::SaveRecord(RecordChange::FailedTemplate(failed)), message))
 }

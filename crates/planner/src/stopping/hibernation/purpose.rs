@@ -6,7 +6,6 @@ use crate::values::observed::Member;
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::record::Hibernation;
 
-/// Why all members stop.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Hibernation,

@@ -14,7 +14,6 @@ use crate::values::plan::{Plan, Step};
 use crate::values::preflight::Preflight;
 use crate::values::record::Hibernation;
 
-/// Time until a failed backup is ordered again.
 const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(15);
 /// Members on volumes stop without a last backup after this time, since nothing is lost with their pods.
 const BACKUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
@@ -100,7 +99,7 @@ pub(super) fn save(
     let (answer, why) = match &view.observed.archive {
         Archive::NoPolicy if is_on_volumes => return allow_stopping(None, "stopping the members"),
         Archive::NoPolicy => return wait("set spec.backup again, or set spec.hibernated: false"),
-        Archive::Unknown(why) => (None, format!("the backup sidecar does not answer: {why}")),
+        it @ (Archive::Unknown(_) | Archive::Diverged) => (None, it.why_unknown()),
         Archive::Known { order, .. } => (Some(order), order.message()),
     };
     let is_stored = matches!(answer, Some(OrderState::Stored(_)));

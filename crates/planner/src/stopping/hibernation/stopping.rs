@@ -73,7 +73,11 @@ pub(super) fn stop_members(
             }
             _ => (Step::RecreatePod { number: *number, image: None }, "on its volume".into()),
         };
-        let why = format!("stopping {}: its data is {place}", name(number));
+        let why = format!(
+            "{}: stopping {}, whose data is kept {place}",
+            purpose.stopping(),
+            name(number)
+        );
         return Plan::act(purpose.phase(), step, why);
     }
     if let Some(number) = running().next() {

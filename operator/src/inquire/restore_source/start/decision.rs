@@ -28,13 +28,8 @@ use crate::spec::origin;
 use crate::spec::source::{self, Search};
 
 /// The remedy for a backup that lacks its manifest.
-const RETURN_FILES: &str = "if you have a copy of the store, copy the manifest-*.json files back";
+const RETURN_FILES: &str = "copy the manifest-*.json files back";
 
-/// Ends the advice to set a field that only this restore needs.
-const UNTIL_OWN_BACKUP: &str =
-    "in Git, and remove that once the new cluster has a backup of its own";
-
-/// All that the decision depends on.
 pub(super) struct StartFacts<'a> {
     pub cluster: &'a Cluster,
     /// The names of the stores that must answer.
@@ -45,7 +40,6 @@ pub(super) struct StartFacts<'a> {
     pub left_behind: Option<LeftBehind>,
     /// The comparison of the spec with the selected backup.
     pub findings: &'a [Finding],
-    /// The Secrets that the selected backup needs, and that do not exist.
     pub missing_secrets: Vec<&'a NeededSecret>,
     /// The UID of a source that was seen running. `track_running_source` sets it.
     pub running_source: Option<String>,
@@ -53,9 +47,7 @@ pub(super) struct StartFacts<'a> {
 
 /// The PVCs and pods that an earlier cluster of this name has left in the namespace.
 pub(super) struct LeftBehind {
-    /// The UID of that cluster.
     pub uid: String,
-    /// The kinds and names of the objects, for messages.
     pub names: String,
     /// Set if they come from another namespace. Their members cannot run here, because their peer URLs name that one.
     pub other_namespace: Option<String>,
@@ -67,9 +59,7 @@ pub(super) struct LeftBehind {
     pub awaits_consent: bool,
 }
 
-/// What the new cluster does next.
 pub(super) enum StartDecision<'a> {
-    /// Restore this data now.
     Restore(&'a Selected),
     /// The restore begins once the status has this TLS mode.
     RecordTls(TlsMode),
@@ -79,11 +69,12 @@ pub(super) enum StartDecision<'a> {
     AwaitSecrets(String),
     /// Wait for a store that has failed to answer.
     AwaitStore(Wait),
-    /// Start without the data of this name, and publish an Event with this text.
     StartWithout(Option<String>),
     /// Wait until the source counts as stopped, which takes the time `left` unless it writes again.
-    AwaitSilence { left: Duration, why: Wait },
-    /// The user must act.
+    AwaitSilence {
+        left: Duration,
+        why: Wait,
+    },
     Blocked(Wait),
 }
 
@@ -198,8 +189,9 @@ impl<'a> StartFacts<'a> {
     /// Waits for a store that may hold the only data. Kept volumes are at least as new as their cluster's backups.
     fn without_stores(&self, failure: &NoData) -> StartDecision<'a> {
         let choices = self.take_over().into_iter().chain([self.empty_start()]).collect();
-        let ask =
-            |why: &String| self.ask(why.clone(), "to start without the backups, run", choices);
+        let ask = |why: &String| {
+            self.ask(why.clone(), "fix that, or to start without the backups, run", choices)
+        };
         match failure {
             NoData::Waiting(why) => StartDecision::AwaitStore(ask(why)),
             NoData::NeedsUser(why) => StartDecision::Blocked(ask(why)),
@@ -220,8 +212,7 @@ impl<'a> StartFacts<'a> {
         }
         StartDecision::Blocked(self.ask(
             format!("{why}, and spec.restore waits for it"),
-            "check the bucket and its prefix; in another namespace, use spec.restore.location or \
-             `etcd-backup-sidecar export --rehearse-in`; to start empty, run",
+            "check the bucket, its prefix and the namespace; to start empty, run",
             vec![self.empty_start()],
         ))
     }
@@ -230,7 +221,6 @@ impl<'a> StartFacts<'a> {
     /// the cluster ended with a final backup and left no pods, or if the user has chosen a backup anyway.
     fn left_behind_problem(&self) -> Option<Wait> {
         let LeftBehind { uid, names, other_namespace, has_pods, .. } = self.left_behind.as_ref()?;
-        // `is_deleted` says that the stored data of this UID ends with the final backup of a deletion.
         let ended_with_backup = is_deleted(self.survey, uid) && !has_pods;
         if ended_with_backup || self.has_choice() || self.are_volumes_superseded() {
             return None;
@@ -258,14 +248,12 @@ impl<'a> StartFacts<'a> {
                 Some(obstacle)
             }
         };
-        if let Some(Obstacle { problem: other, fix, .. }) = obstacle {
-            let fix = fix.map_or_else(String::new, |fix| format!(" ({fix})"));
-            problem = format!("{problem}, and {other}{fix}");
+        if let Some(Obstacle { problem: other, .. }) = obstacle {
+            problem = format!("{problem}, and {other}");
         }
         Some(self.ask(problem, "to choose the data to start with, run", choices))
     }
 
-    /// Returns the data that the survey has selected, or why there is none.
     fn selected(&self) -> Result<&'a Selected, Obstacle> {
         let searched = self.of_cluster_in_stores();
         let (problem, fix) = match &self.survey.selection {
@@ -286,12 +274,9 @@ impl<'a> StartFacts<'a> {
                 format!("delete markers hide the backups {searched}"),
                 "run `etcd-backup-sidecar undelete`",
             ),
-            _ => (
-                format!(
-                    "there are files {searched}, but no backup with a manifest, so none is complete"
-                ),
-                RETURN_FILES,
-            ),
+            _ => {
+                (format!("there are files {searched}, but no backup with a manifest"), RETURN_FILES)
+            }
         };
         Err(Obstacle { problem, fix: Some(fix.into()), choices: Vec::new() })
     }
@@ -302,11 +287,9 @@ impl<'a> StartFacts<'a> {
         // `damaged` also holds the reason why an intact backup cannot be read.
         let why = backup.damaged.as_deref().unwrap_or_default();
         if backup.is_unread {
-            let fix = format!(
-                "if its key is missing, {}, and remove any spec.restore.keySecret that names an older key; if it is \
-                 not encrypted, set spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}",
-                self.how_to_recover_secrets(backup)
-            );
+            let how = self.how_to_recover_secrets(backup);
+            let fix =
+                format!("to bring back its key, {how} (docs/rebuild.md#if-the-cluster-waits)");
             let problem = format!("backup {id} may be intact, but cannot be read: {why}");
             let fix = (!self.survey.is_beyond_keys).then_some(fix);
             return Obstacle { problem, fix, choices: Vec::new() };
@@ -321,8 +304,6 @@ impl<'a> StartFacts<'a> {
     /// Objects if a store holds data without a manifest that is later than `backup`, and the user has made no choice.
     /// The selection does not see such data, so it would silently go back to an earlier state.
     fn later_data_problem(&self, backup: &StoredBackup) -> Option<Obstacle> {
-        // `remains` is the time of a cluster's latest data, if that is a backup without a manifest or a change log
-        // without any backup.
         let later = self
             .survey
             .clusters
@@ -344,9 +325,7 @@ impl<'a> StartFacts<'a> {
         self.findings.iter().find_map(|finding| match finding {
             Finding::NoKey => Some(format!("backup {id}: {finding}").into()),
             Finding::NotEncrypted => {
-                let fix = format!(
-                    "if you trust it, set spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}"
-                );
+                let fix = "if you trust it, set spec.restore.keySecret to \"\" until the new cluster has a backup";
                 Some(format!("backup {id}: {finding}: {fix}").into())
             }
             _ => None,

@@ -207,7 +207,7 @@ fn nothing_starts_empty_unless_every_store_holds_nothing_or_the_user_says_so() {
     check(vec![
         (empty(), "empty", "shop/kv in s3://near or s3://far"),
         (empty().waiting(), "blocked", "start-empty=new"),
-        (empty().waiting(), "blocked", "export --rehearse-in"),
+        (empty().waiting(), "blocked", "check the bucket, its prefix and the namespace"),
         (empty().waiting().annotated(START_EMPTY, "new"), "empty", "annotation"),
         (empty().waiting().annotated(START_EMPTY, "old"), "blocked", "waits for it"),
         (empty().status(json!({"served": true})), "blocked", "already"),
@@ -286,7 +286,7 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         "{misplaced}"
     );
     let ambiguous = || {
-        let last = SurveyedBackup { revision: 9, finished: at(1) };
+        let last = SurveyedBackup { revision: 9, finished: at(1), keys: None };
         let case = selecting(Selection::Ambiguous { why: "two".into() });
         case.with(|it| it.survey.clusters[0].last_backup = Some(last))
     };
@@ -308,7 +308,11 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         (lost().volumes().annotated(SOURCE_STOPPED, "new"), "blocked", "take-over=old"),
         (lost().volumes().annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (lost().volumes().deleted(), "restore", "b2"),
-        (succeeded(Some(SurveyedBackup { revision: 2, finished: at(-60) })), "restore", "b2"),
+        (
+            succeeded(Some(SurveyedBackup { revision: 2, finished: at(-60), keys: None })),
+            "restore",
+            "b2",
+        ),
         (succeeded(None), "blocked", "take-over=old"),
         (lost().volumes().listed(0, 900), "blocked", "take-over=old"),
         (ambiguous(), "blocked", "restore-from=new/old]"),
@@ -327,7 +331,7 @@ fn the_user_chooses_if_other_data_may_be_newer() {
 fn each_source_has_a_unique_name_and_says_which_data_it_leaves() {
     let source = |uid: &str, revision: i64| SurveyedCluster {
         uid: uid.into(),
-        last_backup: Some(SurveyedBackup { revision, finished: at(revision) }),
+        last_backup: Some(SurveyedBackup { revision, finished: at(revision), keys: Some(7) }),
         ..SurveyedCluster::default()
     };
     let three = || {
@@ -339,8 +343,8 @@ fn each_source_has_a_unique_name_and_says_which_data_it_leaves() {
             ]);
         })
     };
-    let first = "[restore-from-aaaaaaaa-1 restore-from=new/aaaaaaaa-1x] the writes that only the cluster with UID \
-                 aaaaaaaa-2x (last backup: revision 20, taken 2026-11-24T03:00:20Z) has;";
+    let first = "[restore-from-aaaaaaaa-1 restore-from=new/aaaaaaaa-1x] the writes that only the cluster that was \
+                 last backed up at 2026-11-24T03:00:20Z with 7 keys (UID aaaaaaaa-2x, revision 20 or later) has;";
     check(vec![
         (three(), "blocked", first),
         (three(), "blocked", "[restore-from-bbbbbbbb restore-from=new/bbbbbbbb-1x]"),
@@ -366,7 +370,7 @@ fn a_wait_for_secrets_names_the_backup_the_secrets_and_the_command() {
     for words in [
         "found backup b2 (revision 9, taken 2026-11-24T03:00:01Z)",
         "is missing (kv-backup-key)",
-        "from your notes in place of KEY_ID",
+        "its noted key ID as KEY_ID",
         "`etcd-backup-sidecar export --store s3://near --namespace shop --cluster kv --uid old --escrow-key \
          escrow.txt --key-id KEY_ID --secrets-only | kubectl apply --server-side -f -`",
     ] {
@@ -394,7 +398,7 @@ fn a_restore_waits_for_the_secrets_of_its_backup() {
         (with_auth(), "blocked", "(kv-root)"),
         (with_auth().spec("TLS", json!({"auto": {}})), "restore", "b2"),
         (lost().spec("auth", json!({"rootSecret": "own"})), "await", "(own)"),
-        (with_auth(), "blocked", "set spec.TLS to {auto: {}}:"),
+        (with_auth(), "blocked", "set spec.TLS to {auto: {}}"),
     ]);
 }
 

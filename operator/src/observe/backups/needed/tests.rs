@@ -61,7 +61,7 @@ fn a_store_without_the_last_backup_is_reported_before_the_cluster_wakes() {
             Archive::Known { backups, unusable: Vec::new(), order: OrderState::None };
         problems(&current, &HeldEncryption::No).iter().map(|it| it.reason).collect()
     };
-    assert_eq!(reasons(Vec::new()), [reason::LAST_BACKUP_MISSING]);
+    assert_eq!(reasons(Vec::new()), [Reason::LastBackupMissing]);
     assert!(reasons(vec![backup(&serde_json::from_value(last).unwrap())]).is_empty());
 }
 

@@ -17,7 +17,7 @@ use crate::certificates::cache::Certificates;
 use crate::certificates::connections::EtcdConnections;
 use crate::k8s::fake_api_server::FakeApiServer;
 use crate::observe::etcd::EtcdState;
-use crate::{clock, spec, status};
+use crate::{clock, status};
 
 fn observed(record: Record) -> Observed {
     Observed { record, ..Observed::default() }
@@ -281,17 +281,8 @@ async fn the_node_of_a_member_with_a_volume_is_not_probed() {
 #[test]
 fn the_last_address_of_a_member_stays_in_the_status() {
     let address = |current: &ClusterState| {
-        let validated = spec::validate(&current.cluster);
-        let plan = planner::Plan::wait(planner::Phase::NoQuorum, planner::Requeue::Later, "");
-        let status = status::status(
-            &validated,
-            current,
-            &crate::observe::answers::Answers::default(),
-            &plan,
-            false,
-            clock::now(),
-        );
-        status.member_statuses[0].address.clone()
+        let rows = &current.cluster.status.as_ref().unwrap().member_statuses;
+        status::members::member_statuses(current, rows, clock::now())[0].address.clone()
     };
     let mut seen = current("10.0.0.7", 0xc, None);
     let pod = json!({"metadata": {"name": "orders-0002"}, "status": {"podIP": "10.0.0.8"}});

@@ -90,15 +90,15 @@ impl World {
     }
 
     /// The member that moves, whether a new one replaces it and its volume, and the reason of the condition.
-    fn outcome(&self) -> (Option<u32>, bool, Option<&'static str>) {
+    fn outcome(&self) -> (Option<u32>, bool, Option<Reason>) {
         let spread = self.spread();
         (spread.sharing.moves, spread.is_replacement, spread.problem.map(|it| it.reason))
     }
 }
 
 const SHARING: [&str; 3] = ["a1", "a1", "b1"];
-const NODE: Option<&str> = Some(reason::SAME_NODE);
-const ZONE: Option<&str> = Some(reason::SAME_ZONE);
+const NODE: Option<Reason> = Some(Reason::SameNode);
+const ZONE: Option<Reason> = Some(Reason::SameZone);
 
 #[test]
 fn the_newest_member_of_a_majority_moves_and_is_replaced_only_if_its_volume_cannot_follow() {

@@ -124,23 +124,21 @@ async fn a_failing_forecast_alerts_only_those_who_rely_on_a_rebuild() -> Result<
     let firing =
         r#"count by (alertname) (ALERTS{namespace="shop",alertstate="firing",severity="warning"})"#;
     let tests = [
-        ("False", "True", "1x20", Some("EtcdRebuildAtRisk")),
-        ("False", "True", "0x20", None),
-        ("Unknown", "True", "1x20", Some("EtcdRebuildAtRisk")),
-        ("Unknown", "True", "0x20", None),
-        ("Unknown", "False", "1x20", Some("EtcdBackupOverdue")),
-        ("True", "True", "1x20", None),
+        ("False", false, "1x20", Some("EtcdRebuildAtRisk")),
+        ("False", false, "0x20", None),
+        ("Unknown", false, "1x20", Some("EtcdRebuildAtRisk")),
+        ("Unknown", false, "0x20", None),
+        // Another alert reports the cause.
+        ("Unknown", true, "1x20", None),
     ];
-    let tests = tests.map(|(status, health, is_expected, alert)| {
-        let condition = format!(r#"{cluster},condition="Rebuildable",status="{status}""#);
-        let health = format!(r#"{cluster},condition="BackupHealthy",status="{health}""#);
+    let tests = tests.map(|(status, follows, is_expected, alert)| {
+        let problem = format!(r#"{cluster},condition="Rebuildable",status="{status}",follows="{follows}""#);
         let labels = alert.map(|name| format!(r#"{{alertname="{name}"}}"#));
         let expected = Vec::from_iter(labels.map(|labels| json!({"labels": labels, "value": 1})));
         json!({
             "interval": "1m",
             "input_series": [
-                {"series": format!("etcd_operator_cluster_condition{{{condition}}}"), "values": "1x20"},
-                {"series": format!("etcd_operator_cluster_condition{{{health}}}"), "values": "1x20"},
+                {"series": format!("etcd_operator_cluster_problem{{{problem}}}"), "values": "1x20"},
                 {"series": format!("etcd_operator_cluster_rebuild_expected{{{cluster}}}"), "values": is_expected},
             ],
             "promql_expr_test": [{"expr": firing, "eval_time": "20m", "exp_samples": expected}],

@@ -9,7 +9,7 @@ fn translated(detail: &str) -> Error {
 fn what_never_reached_the_store_is_distinguished() {
     for (detail, reason, words) in [
         ("dispatch failure: other: no credentials", "Credentials", "no usable credentials"),
-        ("dispatch failure: io error", "Unavailable", "(https://minio:9000: dispatch"),
+        ("dispatch failure: io error", "Unavailable", "(s3://b at https://minio:9000: dispatch"),
         ("invalid peer certificate: UnknownIssuer", "Untrusted", "AWS_CA_BUNDLE"),
         (
             "received corrupt message of type InvalidContentType",

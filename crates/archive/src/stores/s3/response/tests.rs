@@ -109,11 +109,14 @@ fn the_missing_right_is_named_unless_the_store_does_it() {
     };
     let plain = denied("Access Denied");
     assert!(
-        plain.contains("listing x (AccessDenied: Access Denied, from http://minio:9000; this requires s3:ListBucket)"),
+        plain.contains(
+            "listing x (AccessDenied: Access Denied, from s3://b at http://minio:9000; \
+             this requires s3:ListBucket)"
+        ),
         "{plain}"
     );
     let amazons = denied("not authorized to perform: s3:ListBucket on resource: b");
-    assert_eq!(amazons.matches("s3:").count(), 1, "{amazons}");
+    assert_eq!(amazons.matches("s3:List").count(), 1, "{amazons}");
 }
 
 #[test]
@@ -201,6 +204,16 @@ fn only_what_may_be_about_a_header_is_tried_without_it() {
     ] {
         assert!(!may_lack_feature(status, code), "{status} {code}");
     }
+}
+
+#[test]
+fn a_revoked_key_is_reported_with_the_bucket_and_the_answer() {
+    let said = Response { status: 403, code: "InvalidAccessKeyId", ..Response::default() };
+    assert_eq!(
+        to_error(&said, Call::WRITE).to_string(),
+        "s3://b at http://minio:9000 does not accept the credentials (InvalidAccessKeyId); they are wrong, expired or \
+         revoked"
+    );
 }
 
 #[test]

@@ -24,18 +24,15 @@ impl StartFacts<'_> {
         Wait::ask(self.cluster, problem, remedy, choices)
     }
 
-    /// Tells the user how to get the Secrets that are saved with this backup.
     pub(super) fn how_to_recover_secrets(&self, backup: &StoredBackup) -> String {
         let encryption = self.cluster.spec.backup.as_ref().and_then(|it| it.encryption.as_ref());
         let inputs = if encryption.is_some_and(|it| !it.escrow.is_empty()) {
-            format!(
-                "your escrow key in escrow.txt, and the key ID from your notes in place of {NOTED_KEY_ID}"
-            )
+            format!("your escrow key in escrow.txt and its noted key ID as {NOTED_KEY_ID}")
         } else {
             "your backup key in key.txt".to_owned()
         };
         match self.export_secrets(backup) {
-            Some(command) => format!("run `{command}` with {inputs} (docs/rebuild.md#rebuild-from-git)"),
+            Some(command) => format!("run `{command}` with {inputs}"),
             None => "run your saved rebuild command with --secrets-only (docs/rebuild.md#rebuild-from-git)".into(),
         }
     }
@@ -67,7 +64,6 @@ impl StartFacts<'_> {
         question::choice(key, self.cluster.uid().unwrap_or_default(), effect.into(), gives_up)
     }
 
-    /// The choice to do without all data of this name.
     pub(super) fn empty_start(&self) -> Choice {
         let location = self.cluster.spec.restore.as_ref().and_then(|it| it.location.as_ref());
         let mut lost = self.data_besides(location.and_then(|it| it.uid.as_deref()));
@@ -101,7 +97,6 @@ impl StartFacts<'_> {
         )
     }
 
-    /// One choice for each cluster of the name that has a backup.
     pub(super) fn sources(&self) -> Vec<Choice> {
         let mut all = self.newest_first();
         all.retain(|it| it.last_backup.is_some());
@@ -114,7 +109,6 @@ impl StartFacts<'_> {
         declined.map(|it| self.restore_from(&it.uid))
     }
 
-    /// The choice of the latest data of the cluster `uid`.
     pub(super) fn restore_from(&self, uid: &str) -> Choice {
         let own = self.survey.clusters.iter().find(|it| it.uid == uid);
         let described = own.map_or_else(|| format!("the cluster with UID {uid}"), describe);
@@ -130,7 +124,6 @@ impl StartFacts<'_> {
         self.source_choice(uid, format!("the latest stored data of {described} is restored"), &lost)
     }
 
-    /// The choice of the backup `previous` in place of the `damaged` one.
     pub(super) fn restore_previous(&self, damaged: &StoredBackup, previous: &str) -> Choice {
         let StoredBackup { id, cluster_uid: uid, revision, finish_time, .. } = damaged;
         let mut lost = vec![format!(
@@ -176,9 +169,11 @@ impl StartFacts<'_> {
 }
 
 fn describe(cluster: &SurveyedCluster) -> String {
-    let last = cluster.last_backup.map_or_else(String::new, |backup| {
-        format!(" (last backup: revision {}, taken {:.0})", backup.revision, backup.finished)
-    });
-    let declined = if cluster.is_declined { "declined " } else { "" };
-    format!("the {declined}cluster with UID {}{last}", cluster.uid)
+    let data = match &cluster.last_backup {
+        Some(last) => {
+            question::earlier_data(&cluster.uid, last.revision.unsigned_abs(), Some(last))
+        }
+        None => format!("the cluster with UID {}", cluster.uid),
+    };
+    if cluster.is_declined { format!("{data}, which was declined earlier,") } else { data }
 }

@@ -28,21 +28,19 @@ impl<'a> StartFacts<'a> {
             ("Secrets that it needs are missing", "create them as they were")
         };
         let StoredBackup { id, revision, finish_time, .. } = backup;
-        let mut why = format!(
-            "found backup {id} (revision {revision}, taken {finish_time:.0}), but {secrets} ({}): {create}",
-            names.join(", ")
-        );
+        let mut remedy = create.to_owned();
         if missing.iter().any(|secret| secret.is_saved || secret.source == SecretSource::Backup) {
-            why = format!("{why}, or {}", self.how_to_recover_secrets(backup));
+            remedy = format!("{remedy}, or {}", self.how_to_recover_secrets(backup));
         }
         if missing.iter().any(|secret| secret.source == SecretSource::Nowhere) {
-            why = format!(
-                "{why}; no backup includes root's password, so if it is lost, set spec.TLS to {{auto: {{}}}}{}: the \
-                 operator then logs in with a certificate, and sets new passwords",
-                consent::how_to_add_tls(self.cluster)
-            );
+            let how = consent::how_to_add_tls(self.cluster);
+            remedy =
+                format!("{remedy}; without root's password, set spec.TLS to {{auto: {{}}}}{how}");
         }
-        // `AwaitSecrets` means that waiting may be enough, and `Blocked` that the user must act.
+        let why = format!(
+            "found backup {id} (revision {revision}, taken {finish_time:.0}), but {secrets} ({}): {remedy}",
+            names.join(", ")
+        );
         let may_arrive = missing.iter().all(|secret| secret.source == SecretSource::User);
         Some(if may_arrive {
             StartDecision::AwaitSecrets(why)
@@ -96,16 +94,14 @@ impl<'a> StartFacts<'a> {
             let wait = self.ask(problem, "stop it, and then run", vec![self.source_stopped(uid)]);
             return Some(StartDecision::Blocked(wait));
         }
-        // `last_writer` is the cluster of this name whose change log was written last, and `silence` the time since.
-        // It ignores clusters that have no change log, or that stopped after a backup for deletion or hibernation.
         let (silence, uid) =
             last_writer(self.survey).filter(|(silence, _)| *silence < stopped_after())?;
         // The message omits the time left, because a countdown would rewrite the status at each reconcile.
         let problem = format!(
-            "the previous cluster of this name (UID {uid}) may still be running, so the restore begins once its \
-             change log has been silent for three minutes"
+            "the previous cluster of this name (UID {uid}) may still be running, until its change log is \
+             silent for three minutes"
         );
-        let remedy = "if you are sure that it is stopped, run";
+        let remedy = "if it is stopped, run";
         let why = self.ask(problem, remedy, vec![self.source_stopped(uid)]);
         let left = stopped_after().saturating_sub(silence).unsigned_abs();
         Some(StartDecision::AwaitSilence { left, why })

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use api::names::condition::{READY, RECONCILING, STALLED, STORAGE_READY, TLS_READY};
+use api::names::condition::{READY, RECONCILING, STALLED};
+use api::names::reason::Reason;
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Pod;
 use planner::{
@@ -12,9 +13,8 @@ use planner::{
 };
 use serde_json::{from_value, json};
 
-use super::find;
-use super::pair_tests::Fact::{Planned, Problem};
-use super::pair_tests::{Detail, Operator, Reconciled, at, image, rollout};
+use super::reconciled::Fact::{Planned, Problem};
+use super::reconciled::{Detail, Operator, Reconciled, at, find, image, rollout};
 use crate::observe::progress_clock::MOST_ATTEMPTS;
 
 /// The number of the member that is not healthy.
@@ -75,6 +75,11 @@ impl Reconciled {
     fn with_voters(phase: Phase, voters: u32) -> Self {
         let mut found = Self::new(&[Planned(phase, Detail::Nothing)]);
         found.cluster.desired.size = 3;
+        let pod = |number| {
+            let status = json!({"conditions": [{"type": "Ready", "status": "True"}]});
+            json!({"metadata": {"name": format!("orders-000{number}")}, "status": status})
+        };
+        found.current.pods = (0..voters).map(|it| (it, from_value(pod(it)).unwrap())).collect();
         let observed = &mut found.current.observed;
         let members = (0..voters).map(voter).collect();
         let members = Members { cluster_id: 0xc, leader: Some(1), learner_limit: 1, members };
@@ -231,7 +236,7 @@ fn the_ten_minutes_begin_when_a_known_wait_ends_unless_something_else_is_missing
 
     let beside_a_problem = |minute| {
         let mut found = waiting(minute);
-        found.add(Problem(TLS_READY, "CertificateMissing"));
+        found.add(Problem(Reason::CertificateMissing));
         found
     };
     assert_eq!(first_stall(beside_a_problem), Some(10));
@@ -365,7 +370,7 @@ fn an_adoption_may_wait_for_the_removal_of_its_old_members_but_not_for_its_new_o
 
 #[test]
 fn work_that_waits_for_the_end_of_a_hibernation_does_not_stall() {
-    let growing = Problem(STORAGE_READY, "VolumeGrowing");
+    let growing = Problem(Reason::VolumeGrowing);
     let stall_in =
         |phase| first_stall(|_| Reconciled::new(&[Planned(phase, Detail::Nothing), growing]));
     assert_eq!((stall_in(Phase::Hibernated), stall_in(Phase::Running)), (None, Some(10)));

@@ -1,4 +1,0 @@
-//! A condition without its transition time.
-
-/// Type, status, reason, message.
-pub type ConditionValue = (&'static str, &'static str, &'static str, String);
