@@ -36,7 +36,7 @@ pub async fn find(
     let spread = moves.choose(|demand| turns.ask(&cluster.uid, demand, now()));
 
     let replicated = history.replication.observe(current, now()).await;
-    let reading = history.outages.read(current, &nodes, &replicated, now());
+    let reading = history.outages.read(current, &nodes, &replicated, spread.sharing.moves, now());
     let healing = Healing {
         in_the_way: in_the_way::find(current, &nodes, &mut history.first_needed, now()),
         without_node: in_the_way::without_node(

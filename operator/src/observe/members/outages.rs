@@ -38,6 +38,7 @@ impl Outages {
         current: &ClusterState,
         nodes: &[Arc<Node>],
         replicated: &Replicated,
+        moving: Option<u32>,
         now: Timestamp,
     ) -> Reading {
         let ClusterState { cluster, name, observed, .. } = current;
@@ -47,7 +48,7 @@ impl Outages {
             current.certificates.problem().is_some_and(|it| it.concerns_members);
         let scheduled = current.pods.iter().filter(|(_, pod)| node_name(pod).is_some());
         let scheduled = scheduled.map(|(number, _)| *number).collect();
-        clock.advance(observed, &scheduled, None, cluster.spec.paused || lacks_certificates, now);
+        clock.advance(observed, &scheduled, moving, cluster.spec.paused || lacks_certificates, now);
         // The last state of a pod on a node that is down does not suggest that its etcd still runs.
         let is_replicated = |number: u32| match observed.pods.get(&number) {
             Some(pod) if pod.node.works() => !replicated.silent.contains(&number),

@@ -42,7 +42,7 @@ fn reconcile(
     nodes: &[Arc<Node>],
     second: i64,
 ) -> (Reading, bool) {
-    let reading = outages.read(current, nodes, &Replicated::default(), at(second));
+    let reading = outages.read(current, nodes, &Replicated::default(), None, at(second));
     let stored = from_value(json!(reading.downtimes)).unwrap();
     let status = Arc::make_mut(&mut current.cluster).status.as_mut().unwrap();
     let has_changed =
@@ -99,8 +99,17 @@ fn only_a_working_node_suggests_that_a_member_is_replicated() {
     ] {
         let mut current = cluster();
         current.observed.pods.get_mut(&SICK).unwrap().node = node.clone();
-        let reading = Outages::default().read(&current, &[], &replicated, at(0));
+        let reading = Outages::default().read(&current, &[], &replicated, None, at(0));
         assert_eq!(reading.healing.outages[&SICK].is_replicated, expected, "{node:?}");
+    }
+}
+
+#[test]
+fn a_member_that_moves_to_another_node_gets_the_time_for_a_restart() {
+    for (moving, expected) in [(None, None), (Some(SICK), Some(at(0)))] {
+        let reading =
+            Outages::default().read(&cluster(), &[], &Replicated::default(), moving, at(0));
+        assert_eq!(reading.healing.outages[&SICK].restarted_at, expected);
     }
 }
 
