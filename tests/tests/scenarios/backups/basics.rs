@@ -126,7 +126,9 @@ async fn removed(
     cluster: &TestCluster,
     before: &ReadyCluster,
 ) -> Result<()> {
-    let archive = store.archive(sandbox, cluster).await?;
+    let mut archive = store.archive(sandbox, cluster).await?;
+    // The sidecar may still merge the log's pieces into one with another name.
+    archive.retain(|file| !file.starts_with("log/") || file.ends_with("/run.json"));
     cluster.change(json!({"backup": null})).await?;
     until("no sidecar any more", TIMEOUT, async || {
         let left = sidecar_objects(sandbox).await?;
