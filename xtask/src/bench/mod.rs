@@ -29,6 +29,7 @@ mod shared_memory;
 mod smallest;
 mod speed;
 mod standalone;
+mod status;
 mod tls_start;
 mod undo;
 mod upgrade;
@@ -73,6 +74,8 @@ pub(crate) enum Bench {
     Protection(protection::Options),
     /// What one operator needs for many clusters, which are simulated, and how soon it acts on a loss
     Fleet(fleet::Options),
+    /// How long `kubectl etcd status -A` takes for many Clusters, beside `kubectl get`
+    Status(status::Options),
     /// How long the change log stops when the sidecar's node dies, beside the previous release
     NodeLoss(node_loss::Options),
     /// Every benchmark at its smallest size, to see that it still runs
@@ -120,6 +123,7 @@ impl Bench {
             Self::Rebuild(options) => Box::pin(rebuild::run(&options)).await?,
             Self::Protection(options) => Box::pin(protection::run(&options)).await?,
             Self::Fleet(options) => Box::pin(fleet::run(&options)).await?,
+            Self::Status(options) => Box::pin(status::run(&options)).await?,
             Self::NodeLoss(options) => Box::pin(node_loss::run(&options)).await?,
             Self::Smallest(options) => Box::pin(smallest::run(&options)).await?,
         }

@@ -27,6 +27,7 @@ const LINES: &[&str] = &[
     "history --runs=1 --revisions=10000",
     "protection --runs=1 --megabytes=10 --minutes=1 --seconds=3",
     "fleet --clusters=10 --minutes=1",
+    "status --clusters=10",
     "restore --runs=1 --megabytes=10 --lost-megabytes=1",
     "rebuild --runs=1 --megabytes=1 --backups=10",
     "node-loss --runs=1 --without-previous",

@@ -48,7 +48,11 @@ impl Programs {
 pub(in crate::bench) async fn build() -> Result<()> {
     let mut cargo = images::cargo_build(Profile::Release);
     cargo.args(images::PROGRAMS.iter().flat_map(|name| ["--bin", name]));
-    cargo.args([STAGE, SIMULATOR].iter().flat_map(|name| ["--package", name, "--bin", name]));
+    cargo.args(
+        [STAGE, SIMULATOR, ::tests::plugin::NAME]
+            .iter()
+            .flat_map(|name| ["--package", name, "--bin", name]),
+    );
     run(&mut cargo, BUILD_LIMIT).await?;
     Ok(())
 }
