@@ -93,7 +93,14 @@ async fn serve(args: UiArgs, at_rest: AtRest) -> anyhow::Result<()> {
     // A sidecar without a change log has no writable folder, and needs none to show its backups.
     let scratch = temporary_folder();
     let path = scratch.as_ref().map(|it| it.path().to_owned()).map_err(|it| format!("{it:#}"));
-    let answers = Arc::new(Answers::new(reader, undo, at_rest, args.prefixes.names()?, path));
+    let answers = Arc::new(Answers::new(
+        reader,
+        undo,
+        args.scope.cluster.clone(),
+        at_rest,
+        args.prefixes.names()?,
+        path,
+    ));
 
     let port = args.port.unwrap_or(0);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.with_context(|| {

@@ -1,4 +1,4 @@
-//! `put-back`: resets keys of a running etcd to their values at a moment.
+//! `put-back`: resets keys of a running etcd to their values at a moment, or before some revisions.
 //!
 //! ```text
 //! keys at the moment ─┐                                  ┌─> preview, and a token that stands for it
@@ -10,7 +10,7 @@
 //!
 //! For Kubernetes objects, `review` decides before the preview which of them can last and in which order they are
 //! written, and `settle` checks afterwards that they have. `deletion` and `dependents` turn `--deleted` into a moment
-//! and a selection.
+//! and a selection. With `--revert`, `revert` and `undo` choose a version for each key in place of the moment's.
 
 mod apply;
 mod args;
@@ -39,12 +39,15 @@ mod past;
 mod prerequisites;
 mod preview;
 mod report;
+mod revert;
 mod review;
+mod revisions;
 mod sending;
 mod services;
 mod settle;
 mod terminating;
 mod trail;
+mod undo;
 mod unlistable;
 mod unstored;
 mod wanted;
@@ -65,11 +68,15 @@ use destination::Destination;
 use kubernetes::Kubernetes;
 use past::Past;
 use report::Outcome;
+pub(crate) use revisions::Revisions;
 use sending::Done;
 
 pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     let at_rest = args.at_rest.read()?;
     args.no_delete |= args.deleted;
+    if args.revert.is_some() {
+        args.selection.default_to_all();
+    }
     let (mut selected, naming) = if args.deleted {
         (Selected::default(), deletion::naming(&args.selection)?)
     } else {
@@ -98,17 +105,14 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     if !is_json {
         let revision = past.plan.revision;
         changes = blocking(move || {
-            report::preview(&mut changes.reviewed, &changes.layout, revision, &changes.leased)?;
+            report::preview(&mut changes, revision)?;
             Ok(changes)
         })
         .await?;
     }
     let outcome = Box::pin(write_or_offer(&args, &destination, &past, &mut changes)).await?;
     let plan = past.plan;
-    blocking(move || {
-        report::result(changes.reviewed, &changes.leased, outcome, &plan, changes.token, is_json)
-    })
-    .await
+    blocking(move || report::result(changes, outcome, &plan, is_json)).await
 }
 
 /// Prints what speaks against the changes. Fails if `--yes` or `--strict` cannot accept it.

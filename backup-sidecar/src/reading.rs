@@ -4,4 +4,5 @@ pub(crate) mod moment;
 pub(crate) mod opened;
 pub(crate) mod plain;
 pub(crate) mod selection;
+pub(crate) mod summary;
 pub(crate) mod usage;

@@ -127,6 +127,10 @@ pub(crate) struct ScopeArgs {
     /// Only backups of the cluster with this UID. A restored cluster has a new UID
     #[arg(long, value_name = "UID", env = "ETCD_BACKUP_UID", value_parser = credentials::argument)]
     pub uid: Option<String>,
+
+    /// For the plugin: read the clusters that --uid was restored from too, as without --uid
+    #[arg(long, hide = true)]
+    pub with_ancestors: bool,
 }
 
 /// The connection to etcd. The flags have the same names as in etcdctl.

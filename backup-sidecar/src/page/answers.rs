@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
+use archive::formats::layout::{ArchivePath, OUTSIDE_KUBERNETES};
 use archive::listing::catalogue::Listed;
-use archive_reader::{Backup, Catalog, Reader, Target};
+use archive_reader::{Backup, Burst, Catalog, KeyQuestion, Point, Reader, Target, parse_key};
 use encryption::AtRest;
 use kube_objects::Names;
 use serde_json::{Value, json};
@@ -20,11 +21,14 @@ use super::undo::{Keys, Undo};
 use super::value;
 use crate::clock;
 use crate::error::Usage;
+use crate::put_back::Revisions;
 use crate::reading::usage::Question;
 use crate::terminal::output::merged;
 
 /// Questions that read the log or a backup at the same time. The sidecar's pod has little memory.
 const READERS: usize = 1;
+/// How far a burst is followed on each side of the tallest bar.
+const BURST_SECONDS: i64 = 600;
 /// The groups of keys that are drawn as bars.
 const BARS: usize = 200;
 
@@ -32,6 +36,8 @@ pub(super) struct Answers {
     reader: Reader,
     /// `None` for a snapshot file.
     undo: Option<Undo>,
+    /// The value of --cluster.
+    cluster: Option<String>,
     at_rest: AtRest,
     /// One for each --etcd-prefix.
     names: Vec<Names>,
@@ -46,13 +52,14 @@ impl Answers {
     pub fn new(
         reader: Reader,
         undo: Option<Undo>,
+        cluster: Option<String>,
         at_rest: AtRest,
         names: Vec<Names>,
         scratch: Result<PathBuf, String>,
     ) -> Self {
         let (counting, readers) = (Counting::default(), Semaphore::new(READERS));
         let measuring = Measuring::new(names.clone());
-        Self { reader, undo, at_rest, names, scratch, counting, measuring, readers }
+        Self { reader, undo, cluster, at_rest, names, scratch, counting, measuring, readers }
     }
 
     pub fn is_for_plugin(&self) -> bool {
@@ -69,7 +76,12 @@ impl Answers {
         self.counting.update(outline.clone());
         let backups = &outline.catalog.backups;
         let cluster = backups.first().map(|backup| &backup.archive);
+        let name = cluster.map(ArchivePath::cluster).or(self.cluster.as_deref()).unwrap_or("NAME");
+        let namespace = cluster.map_or(OUTSIDE_KUBERNETES, ArchivePath::namespace);
+        let undo = self.undo.as_ref().map(|undo| undo.with_namespace(namespace));
         Ok(json!({
+            "backUp": undo.as_ref().map(|undo| undo.back_up(name)),
+            "follow": undo.and_then(|undo| undo.follow(name)),
             "cluster": cluster.map(|it| json!({"namespace": it.namespace(), "name": it.cluster()})),
             "store": self.reader.source().name(),
             "isPlugin": self.is_for_plugin(),
@@ -99,10 +111,38 @@ impl Answers {
         let (seconds, prefix) = (query.get("from")?..query.get("to")?, query.key("prefix")?);
         let spans = self.counting.spans_between(&seconds).await?;
         let (_turn, outline) = (self.readers.acquire().await?, self.reader.outline().await?);
-        let (only_deletions, scratch) = (query.get("deleted")?, self.scratch()?);
-        Ok(json!(
-            self.reader.changed_keys(&outline, &spans, &prefix, only_deletions, scratch).await?
-        ))
+        let question = KeyQuestion {
+            prefix,
+            only_deletions: query.get("deleted")?,
+            limit: query.get("limit")?,
+        };
+        let found = self.reader.changed_keys(&outline, &spans, question, self.scratch()?).await?;
+        let leased: Vec<_> = self.counting.read(|Counts { activity, .. }| {
+            let keys = found.groups.iter().filter(|group| group.is_key).map(|group| &group.path);
+            keys.filter(|key| activity.had_lease(&parse_key(key.as_bytes()))).collect()
+        });
+        Ok(merged(json!(found), json!({"leased": leased})))
+    }
+
+    /// The largest burst of deletions that is going on in some seconds.
+    pub async fn burst(&self, query: &Query) -> anyhow::Result<Value> {
+        let (from, to): (i64, i64) = (query.get("from")?, query.get("to")?);
+        let around = from.saturating_sub(BURST_SECONDS)..to.saturating_add(BURST_SECONDS);
+        let spans = self.counting.spans_between(&around).await?;
+        let (_turn, outline) = (self.readers.acquire().await?, self.reader.outline().await?);
+        let mut bursts = self.reader.deletions(&outline, &spans, self.scratch()?).await?;
+        bursts.retain(|burst| burst.seconds[0] < to && from <= burst.seconds[1]);
+        // Routine deletions add up too, but mostly outside those seconds.
+        let inside = |burst: &&Burst| {
+            let [first, last] = burst.seconds;
+            burst.count() * (last + 1).min(to).abs_diff(first.max(from))
+                / (last + 1).abs_diff(first)
+        };
+        let found = |burst: &Burst| {
+            let prefix = if burst.is_key { String::new() } else { burst.prefix() };
+            json!({"from": burst.seconds[0], "to": burst.seconds[1] + 1, "prefix": prefix})
+        };
+        Ok(json!(bursts.iter().max_by_key(inside).map(found)))
     }
 
     pub async fn versions(&self, query: &Query) -> anyhow::Result<Value> {
@@ -151,21 +191,21 @@ impl Answers {
                 json!({"object": null, "putBack": null, "restore": undo.restore(cluster, at)}),
             );
         }
+        let is_deletion = query.get("deleted")?;
         let keys = if query.has("key") {
-            Keys::One(query.key("key")?)
+            Keys::One { key: query.key("key")?, overwrites: query.get("overwrites")? }
         } else {
-            Keys::Below { prefix: query.key("prefix")?, only_missing: query.get("deleted")? }
+            Keys::Below { prefix: query.key("prefix")?, only_deletions: is_deletion }
         };
         let object = match &keys {
-            Keys::One(key) if query.has("deleted") && query.get("deleted")? => {
-                undo.deleted(cluster, &self.names, key)
-            }
+            Keys::One { key, .. } if is_deletion => undo.deleted(cluster, &self.names, key),
             _ => None,
         };
-        let point = query.point()?;
+        let revisions: Revisions = query.get("revisions")?;
+        let point = Point::new(&query.get::<String>("history")?, revisions.first - 1);
         let at = self.reader.target(&outline, &point).await?;
         let undo = undo_for(at, outline.archive_of(&point)?.uid());
-        let put_back = undo.put_back(cluster, &keys, at);
+        let put_back = undo.revert(cluster, &keys, revisions, at.backup);
         Ok(json!({"object": object, "putBack": put_back, "restore": undo.restore(cluster, at)}))
     }
 

@@ -72,6 +72,7 @@ impl Site {
             "api/overview" => Box::pin(answers.overview()).await,
             "api/activity" => answers.activity(&query),
             "api/keys" => Box::pin(answers.keys(&query)).await,
+            "api/burst" => Box::pin(answers.burst(&query)).await,
             "api/versions" => Box::pin(answers.versions(&query)).await,
             "api/value" => Box::pin(answers.value(&query)).await,
             "api/usage" => Box::pin(answers.usage(&query)).await,

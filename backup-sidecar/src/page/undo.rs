@@ -4,11 +4,13 @@ use std::ffi::OsString;
 use std::path::{Path, absolute};
 
 use archive::choosing::moment::Moment;
+use archive::formats::layout::{BackupId, OUTSIDE_KUBERNETES};
 use archive_reader::Target;
 use kube_objects::{Names, Namespaces};
 
 use crate::flags::args::{KeyArgs, ScopeArgs};
 use crate::flags::etcd_prefix::EtcdPrefixArgs;
+use crate::put_back::Revisions;
 use crate::shell::quoted;
 
 #[derive(Clone)]
@@ -32,10 +34,17 @@ enum Program {
     Direct(Vec<String>),
 }
 
-/// The keys that are put back.
+/// The keys that are reverted.
 pub(super) enum Keys {
-    One(Vec<u8>),
-    Below { prefix: Vec<u8>, only_missing: bool },
+    /// `overwrites` discards the key's later changes.
+    One {
+        key: Vec<u8>,
+        overwrites: bool,
+    },
+    Below {
+        prefix: Vec<u8>,
+        only_deletions: bool,
+    },
 }
 
 impl Undo {
@@ -90,15 +99,29 @@ impl Undo {
     }
 
     /// Without `--yes`, so that it shows a preview and asks.
-    pub fn put_back(&self, cluster: &str, keys: &Keys, at: Target) -> String {
-        let (mut words, only_missing) = match keys {
-            Keys::One(key) => (vec![self.key_argument(key)], false),
-            Keys::Below { prefix, only_missing } => {
-                (vec!["--prefix".to_owned(), typed(prefix)], *only_missing)
+    pub fn revert(
+        &self,
+        cluster: &str,
+        keys: &Keys,
+        revisions: Revisions,
+        backup: Option<BackupId>,
+    ) -> String {
+        let mut words = vec!["--revert".to_owned(), revisions.to_string()];
+        match keys {
+            Keys::One { key, overwrites } => {
+                words.insert(0, self.key_argument(key));
+                words.extend(overwrites.then(|| "--overwrite".to_owned()));
             }
-        };
-        words.extend(moment(at));
-        words.extend(only_missing.then(|| "--no-delete".to_owned()));
+            Keys::Below { prefix, only_deletions } => {
+                words.extend(only_deletions.then(|| "--only-deletions".to_owned()));
+                words.extend(
+                    ["--prefix".to_owned(), typed(prefix)]
+                        .into_iter()
+                        .filter(|_| !prefix.is_empty()),
+                );
+            }
+        }
+        words.extend(backup.into_iter().flat_map(|id| ["--backup".to_owned(), id.to_string()]));
         words.extend_from_slice(&self.object_flags);
         self.line("put-back", cluster, &words)
     }
@@ -148,6 +171,28 @@ impl Undo {
         }
         words.extend(["-o", "etcd.db"].map(str::to_owned));
         self.line("fetch", cluster, &words)
+    }
+
+    /// Takes a backup.
+    pub fn back_up(&self, cluster: &str) -> String {
+        self.line(if self.is_plugin() { "backup" } else { "once" }, cluster, &[])
+    }
+
+    /// Writes the change log. The plugin has no such command.
+    pub fn follow(&self, cluster: &str) -> Option<String> {
+        (!self.is_plugin()).then(|| self.line("follow", cluster, &[]))
+    }
+
+    /// Makes the commands name this namespace, without which they would write to another archive.
+    pub fn with_namespace(&self, namespace: &str) -> Self {
+        let mut undo = self.clone();
+        if let Program::Direct(flags) = &mut undo.program
+            && !flags.iter().any(|flag| flag == "--namespace")
+            && namespace != OUTSIDE_KUBERNETES
+        {
+            flags.extend(["--namespace", namespace].map(str::to_owned));
+        }
+        undo
     }
 
     fn line(&self, verb: &str, cluster: &str, words: &[String]) -> String {
@@ -229,21 +274,22 @@ mod tests {
         let external =
             Undo::plugin("kubectl etcd -n shop", Some("external/prod"), &prefixes("/registry"));
         let names = prefixes("/registry").names().unwrap();
-        let missing = Keys::Below { prefix: Vec::new(), only_missing: true };
-        let all_keys = Keys::Below { prefix: b"/cart/".into(), only_missing: false };
+        let missing = Keys::Below { prefix: Vec::new(), only_deletions: true };
+        let all_keys = Keys::Below { prefix: b"/cart/".into(), only_deletions: false };
+        let [one, several] = ["6", "6-9"].map(|revisions| revisions.parse().unwrap());
         let backup = Some(BACKUP.parse().unwrap());
         let in_backup = Target::new(backup, Some(Moment::Revision(5)));
         let all = [
-            undo.put_back("kv", &Keys::One(b"/cart/17".into()), at(5)),
-            undo.put_back("kv", &missing, at(5)),
-            undo.put_back("kv", &all_keys, in_backup),
+            undo.revert("kv", &Keys::One { key: b"/cart/17".into(), overwrites: true }, one, None),
+            undo.revert("kv", &missing, several, None),
+            undo.revert("kv", &all_keys, several, backup),
             deleted("/registry", "/registry/namespaces/cart").unwrap(),
             deleted("/registry", "/registry/services/specs/cart/web").unwrap(),
             deleted("/k8s", "/k8s/example.com/widgets/cart/red").unwrap(),
             undo.restore("kv", at(5)),
             undo.restore("kv", in_backup),
             undo.restore("kv", Target::new(backup, None)),
-            external.put_back("prod", &all_keys, in_backup),
+            external.revert("prod", &all_keys, one, backup),
             external.deleted("prod", &names, b"/registry/services/specs/cart/web").unwrap(),
             external.restore("prod", at(5)),
             external.restore("prod", in_backup),
@@ -287,8 +333,11 @@ mod tests {
                         --store 's3://b/p?endpoint=http://s3:9000&region=x' --key-file \"/keys/it's.txt\"";
         assert_eq!(undo.restore("kv", at(5)), expected);
         let config = quoted(config.path().to_str().unwrap());
-        let put_back = undo.put_back("kv", &Keys::One(b"/a".into()), at(5));
-        assert!(put_back.contains(&format!("--at 5 --encryption-config {config} --cluster")));
+        let key = Keys::One { key: b"/a".into(), overwrites: false };
+        let put_back = undo.revert("kv", &key, "6".parse().unwrap(), None);
+        assert!(
+            put_back.contains(&format!("/a --revert 6 --encryption-config {config} --cluster"))
+        );
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use archive_reader::{Target, input};
 
 use super::preview::Token;
+use super::revisions::Revisions;
 use crate::flags::args::{EtcdArgs, ScopeArgs, SourceArgs};
 use crate::flags::at_rest::AtRestArgs;
 use crate::reading::moment::{self, ChoiceArgs};
@@ -15,8 +16,21 @@ pub(crate) struct PutBackArgs {
     pub selection: SelectionArgs,
 
     #[arg(long, value_name = "MOMENT", value_parser = input::moment, allow_hyphen_values = true,
-          help = moment::HELP, required_unless_present_any = ["file", "deleted"])]
+          help = moment::HELP, required_unless_present_any = ["file", "deleted", "revert"])]
     pub at: Option<Target>,
+
+    /// Undo the changes of this revision, or of FIRST-LAST, and no others. Selects all keys by default. Exits with 1
+    /// if it leaves a key alone because a client has written it since
+    #[arg(long, value_name = "REVISIONS", conflicts_with_all = ["at", "deleted", "no_delete"])]
+    pub revert: Option<Revisions>,
+
+    /// With --revert: undo only the deletions. Each key gets the value that it had before its last deletion among them
+    #[arg(long, requires = "revert", conflicts_with_all = ["at", "deleted"])]
+    pub only_deletions: bool,
+
+    /// With --revert: also revert the keys that a client has written since, and lose those writes
+    #[arg(long, requires = "revert", conflicts_with_all = ["at", "deleted"])]
+    pub overwrite: bool,
 
     /// Undo the last deletion of the named Kubernetes objects, such as namespace/shop, and bring back all that was
     /// deleted with them. It finds the moment unless you pass --at, and implies --no-delete

@@ -1,21 +1,27 @@
 //! Works out what the command would change in the running etcd. Writes nothing.
 
+use std::collections::HashSet;
+use std::sync::Arc;
+
 use anyhow::{bail, ensure};
-use archive_reader::{RestorePlan, Warning, show_key};
+use archive_reader::{RestorePlan, Selection, Sorted, ValueHasher, Warning, show_key};
 use etcd::MemberClient;
 
 use super::args::PutBackArgs;
 use super::comparison::{self, Comparison, Request};
 use super::destination::Destination;
+use super::difference::Difference;
+use super::findings::Findings;
 use super::identity::has_same_id;
-use super::kubernetes::Kubernetes;
+use super::kubernetes::{Id, Kubernetes};
 use super::leases::Leases;
 use super::live::READ_TIMEOUT;
 use super::past::Past;
 use super::preview::{Remembered, Token};
-use super::report::Layout;
+use super::revert::Revert;
 use super::review::{self, Reviewed, Rules};
-use super::wanted::Wanted;
+use super::revisions::Revisions;
+use super::wanted::{Layout, Wanted};
 use crate::reading::selection::objects::hint;
 use crate::terminal::output;
 
@@ -23,6 +29,8 @@ pub(super) struct Changes {
     pub reviewed: Reviewed,
     pub layout: Layout,
     pub leased: Leases,
+    /// The keys that the reverted revisions have changed, and that stay as they are.
+    pub left_alone: Findings,
     /// Stands for exactly these changes.
     pub token: Token,
     /// Whether `--yes` is tied to an earlier preview. That preview had the same token.
@@ -59,13 +67,27 @@ impl Changes {
         request.look_for(arguments);
         request.is_thorough = args.settle;
         request.skips_leased = args.skip_leased;
-        let found = comparison::find(keyspace.clone(), plan.revision, &client, request).await?;
-        check_matches(&found, plan)?;
+        request.overwrites = args.overwrite;
+        let hasher = Arc::new(ValueHasher::new()?);
+        if let Some(revisions) = args.revert {
+            let reading = Revert::read(args, revisions, past, &selection, &kubernetes, &hasher);
+            let mut revert = Box::pin(reading).await?;
+            if !args.overwrite {
+                Box::pin(revert.find_later_creations(past, &selection, &client, live)).await?;
+            }
+            request.revert = Some(revert.sorted()?);
+        }
+        let finding = comparison::find(keyspace.clone(), plan.revision, &client, hasher, request);
+        let mut found = Box::pin(finding).await?;
+        check_matches(&found, plan, args.revert)?;
         let layout = if found.has_match { layout } else { Layout::NoMatch };
         let mut reviewed = if found.has_objects {
             let rules = Rules {
-                selection,
-                at: plan.revision,
+                selection: match args.revert {
+                    Some(_) => changed_keys(selection, &mut found.differences)?,
+                    None => selection,
+                },
+                at: args.revert.map_or(plan.revision, |revisions| revisions.first - 1),
                 live,
                 only_missing: args.no_delete,
                 settles: args.settle,
@@ -99,12 +121,14 @@ impl Changes {
                 destination.member.url
             ));
         }
+        warnings.append(&mut found.doubts);
         warnings.append(&mut reviewed.warnings);
         warnings.extend(found.leased.warning());
         Ok(Self {
             reviewed,
             layout,
             leased: found.leased,
+            left_alone: found.left_alone,
             token,
             was_previewed: earlier_token.is_some(),
             remembered,
@@ -135,23 +159,35 @@ async fn compared_revision(
     Ok(live)
 }
 
+/// Narrows the selection to the keys that differ. `--revert` resets no others.
+fn changed_keys(selection: Selection, differences: &mut Sorted) -> anyhow::Result<Selection> {
+    let all = Difference::all(differences)?.filter(|it| !it.as_ref().is_ok_and(|it| it.is_kept));
+    let ids: HashSet<_> = all.map(|it| it.map(|it| Id::of(it.key))).collect::<Result<_, _>>()?;
+    Ok(selection.filtered("the reverted keys".into(), move |key| ids.contains(&Id::of(key))))
+}
+
 /// A key that never existed is a typing error. A prefix may be empty on purpose.
-fn check_matches(found: &Comparison, plan: &RestorePlan) -> anyhow::Result<()> {
-    let revision = plan.revision;
+fn check_matches(
+    found: &Comparison,
+    plan: &RestorePlan,
+    reverted: Option<Revisions>,
+) -> anyhow::Result<()> {
+    let (either, when) = match reverted {
+        Some(revisions) => ("", format!("among the changes of {}", revisions.name())),
+        None => (", either", format!("at revision {} or now", plan.revision)),
+    };
     for prefix in &found.unmatched_prefixes {
         output::warn(format!(
-            "no key begins with \"{prefix}\", either at revision {revision} or now (prefixes do not take wildcards)"
+            "no key begins with \"{prefix}\"{either} {when} (prefixes do not take wildcards)"
         ));
     }
-    let when = format!("at revision {revision} or now");
     if let Some(named) = found.unmatched_objects.0.iter().find(|named| named.is_required) {
         bail!("{}", named.not_found(&when));
     }
     found.unmatched_objects.warn(&when);
     match found.unmatched_keys.first() {
         Some(key) => bail!(
-            "there is no key \"{}\", either at revision {revision} or now; see `history`, or pass --prefix for a \
-             prefix{}",
+            "there is no key \"{}\"{either} {when}; see `history`, or pass --prefix for a prefix{}",
             show_key(key),
             hint(key)
         ),

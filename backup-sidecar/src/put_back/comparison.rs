@@ -3,15 +3,20 @@
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ffi::OsString;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 
 use anyhow::Context;
-use archive_reader::{KeyRow, Keyspace, Rows, Selection, Sorted, Sorter, ValueHasher, show_key};
+use archive_reader::{
+    KeyRow, Keyspace, Rows, Selection, Sorted, Sorter, ValueHasher, Warning, show_key,
+};
 use etcd::MemberClient;
 
 use super::difference::Difference;
+use super::findings::{Collector, Findings};
 use super::leases::Leases;
 use super::live::{LiveKey, Parts, Read, Source, unreadable};
+use super::revert::Revert;
 use crate::reading::moment::blocking;
 use crate::reading::selection::objects::Unmatched;
 use crate::reading::selection::{self, Selected};
@@ -21,6 +26,7 @@ use crate::terminal::progress::Bar;
 const MAX_LEASES: usize = 100_000;
 /// The bytes of the moment's keys that are read ahead for one part, to tell etcd where it probably ends.
 const AHEAD_BYTES: usize = 512 << 10;
+const UNCHANGED: &str = "it is already as it was";
 
 /// What is compared.
 #[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
@@ -33,6 +39,10 @@ pub(super) struct Request {
     /// Whether all Kubernetes objects that stay are among the differences, and all changed ones count as contested.
     pub is_thorough: bool,
     pub skips_leased: bool,
+    /// With `--revert`, it has the version that each key returns to.
+    pub revert: Option<Revert>,
+    /// Whether keys are reverted although a client has written them since.
+    pub overwrites: bool,
     /// The keys and objects that the command line names one by one.
     single: BTreeSet<Vec<u8>>,
     /// The keys, prefixes and objects that nothing has matched so far.
@@ -50,6 +60,8 @@ impl Request {
             is_quiet,
             is_thorough: false,
             skips_leased: false,
+            revert: None,
+            overwrites: false,
             single: BTreeSet::new(),
             keys: BTreeSet::new(),
             prefixes: Vec::new(),
@@ -58,7 +70,7 @@ impl Request {
     }
 
     /// Has the comparison report which of these arguments match no key.
-    pub fn look_for(&mut self, Selected { keys, prefixes, named }: Selected) {
+    pub fn look_for(&mut self, Selected { keys, prefixes, named, .. }: Selected) {
         self.single.extend(keys.iter().chain(named.iter().flat_map(|it| &it.key)).cloned());
         let parts = named.iter().filter(|it| it.is_required).flat_map(|it| &it.parts);
         self.single.extend(parts.filter(|it| it.is_single()).map(|it| it.start().to_vec()));
@@ -84,6 +96,9 @@ pub(super) struct Comparison {
     /// Whether the running etcd cannot have come from the state at the moment.
     pub has_other_history: bool,
     pub leased: Leases,
+    /// Empty without `--revert`.
+    pub left_alone: Findings,
+    pub doubts: Vec<Warning>,
     pub unmatched_keys: BTreeSet<Vec<u8>>,
     pub unmatched_prefixes: Vec<String>,
     pub unmatched_objects: Unmatched,
@@ -94,12 +109,12 @@ pub(super) async fn find(
     keyspace: Arc<Keyspace>,
     revision: u64,
     client: &MemberClient,
+    hasher: Arc<ValueHasher>,
     request: Request,
 ) -> anyhow::Result<Comparison> {
     let (selection, sorting) =
         (request.selection.clone(), Bar::new("sorting keys", request.is_quiet));
     let (then, has_objects, hasher) = blocking(move || {
-        let hasher = ValueHasher::new()?;
         let mut has_objects = false;
         let rows = hasher.rows(&keyspace, &selection, |record| {
             has_objects = has_objects || kube_objects::is_object(&record.value);
@@ -125,6 +140,7 @@ pub(super) async fn find(
         found: Sorter::default(),
         leases: HashMap::new(),
         leased: Leases::default(),
+        left_alone: Collector::default(),
         has_objects,
         has_match: false,
     };
@@ -136,7 +152,7 @@ pub(super) async fn find(
         }
     }
     join.missing_before(None).await?;
-    let Join { request, found, has_other_history, has_match, leased, .. } = join;
+    let Join { request, found, has_other_history, has_match, leased, left_alone, .. } = join;
     let unmatched_prefixes = request.prefixes.into_iter().map(|(shown, _)| shown).collect();
     let (differences, unmatched_keys) = (found.finish()?, request.keys);
     Ok(Comparison {
@@ -145,6 +161,8 @@ pub(super) async fn find(
         has_match,
         has_other_history,
         leased,
+        left_alone: left_alone.finish()?,
+        doubts: request.revert.map_or_default(Revert::doubts),
         unmatched_keys,
         unmatched_prefixes,
         unmatched_objects: request.objects,
@@ -192,6 +210,7 @@ struct Join<'a> {
     /// Whether each lease is alive.
     leases: HashMap<i64, bool>,
     leased: Leases,
+    left_alone: Collector,
     has_other_history: bool,
     has_objects: bool,
     has_match: bool,
@@ -224,14 +243,17 @@ impl Join<'_> {
     /// Takes the next key of the running etcd.
     async fn add(&mut self, now: LiveKey) -> anyhow::Result<()> {
         self.missing_before(Some(&now.key)).await?;
-        self.matched(&now.key);
-        let then = if self.then.next_key() == Some(&now.key) { self.next_row()? } else { None };
-        let has_value = |then: &KeyRow| then.digest == Some(now.digest);
-        let same_value = then.as_ref().filter(|then| has_value(then));
+        let is_stored = self.then.next_key() == Some(&now.key);
+        let then = if is_stored { self.then.next()? } else { None };
+        let then = then.filter(|row| !row.record.is_deletion);
+        let has_value = |then: &&KeyRow| then.digest == Some(now.digest);
         // Whatever etcd wrote up to the moment and has not changed since must be in the backup.
-        let is_known = same_value
-            .is_some_and(|then| then.record.mod_revision == now.mod_revision.cast_unsigned());
+        let is_known = then.iter().any(|then| {
+            has_value(&then) && then.record.mod_revision == now.mod_revision.cast_unsigned()
+        });
         self.has_other_history |= now.mod_revision.cast_unsigned() <= self.revision && !is_known;
+        let Continue(then) = self.wanted(&now.key, then, Some(&now))? else { return Ok(()) };
+        let same_value = then.as_ref().filter(has_value);
         let is_new =
             |then: &KeyRow| then.record.create_revision != now.create_revision.cast_unsigned();
         let is_contested = self.has_objects
@@ -245,6 +267,9 @@ impl Join<'_> {
             Some(lease) => lease == now.lease || lease != 0 && !self.is_alive(lease).await?,
             None => false,
         };
+        if is_kept {
+            self.leave(&now.key, UNCHANGED, true)?;
+        }
         let is_listed = self.request.is_thorough && self.has_objects && then.is_some();
         if is_kept && !is_contested && !is_listed {
             return Ok(());
@@ -258,18 +283,55 @@ impl Join<'_> {
     /// Notes the keys before `key`, or all that are left: the running etcd lacks them.
     async fn missing_before(&mut self, key: Option<&[u8]>) -> anyhow::Result<()> {
         while self.then.next_key().is_some_and(|then| key.is_none_or(|key| then < key)) {
-            if let Some(then) = self.next_row()? {
-                self.matched(&then.record.key);
-                let key = then.record.key.clone();
-                self.note(Difference { key, ..Difference::default() }, Some(&then), false).await?;
+            let Some(mut then) = self.then.next()? else { break };
+            let key = std::mem::take(&mut then.record.key);
+            match self.wanted(&key, Some(then).filter(|row| !row.record.is_deletion), None)? {
+                Continue(Some(then)) => {
+                    self.note(Difference { key, ..Difference::default() }, Some(&then), false)
+                        .await?;
+                }
+                Continue(None) => self.leave(&key, UNCHANGED, true)?,
+                Break(()) => {}
             }
         }
         Ok(())
     }
 
-    /// `None` for a deletion.
-    fn next_row(&mut self) -> anyhow::Result<Option<KeyRow>> {
-        Ok(self.then.next()?.filter(|row| !row.record.is_deletion))
+    /// The version that a key returns to, or `Break` if `--revert` leaves the key alone. `then` is its version at the
+    /// moment. `None` stands for a key that does not exist.
+    fn wanted(
+        &mut self,
+        key: &[u8],
+        then: Option<KeyRow>,
+        now: Option<&LiveKey>,
+    ) -> anyhow::Result<ControlFlow<(), Option<KeyRow>>> {
+        let Some(revert) = &mut self.request.revert else {
+            if then.is_some() || now.is_some() {
+                self.matched(key);
+            }
+            return Ok(Continue(then));
+        };
+        let Some(undo) = revert.take(key)? else { return Ok(Break(())) };
+        self.matched(key);
+        let wanted = undo.wanted.map(|version| version.row());
+        let states = [
+            wanted.as_ref().map(|row| (row.digest, row.record.lease)),
+            now.map(|now| (Some(now.digest), now.lease)),
+        ];
+        let is_leased = states[0].or(states[1]).is_some_and(|(_, lease)| lease != 0);
+        let stays_anyway = states[0] == states[1] || is_leased && self.request.skips_leased;
+        if stays_anyway || self.request.overwrites || !undo.is_overtaken(now) {
+            return Ok(Continue(wanted));
+        }
+        self.leave(key, "a client has written or deleted it since", false).map(Break)
+    }
+
+    /// With `--revert`, names a key that stays as it is.
+    fn leave(&mut self, key: &[u8], reason: &str, is_expected: bool) -> anyhow::Result<()> {
+        if self.request.revert.is_none() {
+            return Ok(());
+        }
+        self.left_alone.add(key, reason, is_expected)
     }
 
     fn matched(&mut self, key: &[u8]) {
@@ -289,7 +351,7 @@ impl Join<'_> {
         let changes_leased_key = (was_leased || is_leased_now) && !difference.is_kept;
         if changes_leased_key && self.request.skips_leased {
             self.leased.skip(&difference.key, self.request.single.contains(&difference.key));
-            return Ok(());
+            return self.leave(&difference.key, "it has or had a lease", true);
         }
         if let Some(KeyRow { record, .. }) = then {
             (difference.row, difference.old_lease) =

@@ -37,7 +37,11 @@ pub(super) async fn why_other_cluster(
     let [now, then] = [EtcdId(cluster), plan.manifest.cluster.etcd_cluster_id].map(String::from);
     let archive = &plan.archive;
     let name = Scope::new(Some(archive.namespace()), Some(archive.cluster()), None);
-    let all = Reader::new(StoreSource::new(store, "", name)).catalog().await?;
+    let mut all = Reader::new(StoreSource::new(store, "", name)).catalog().await?;
+    // The data is from an ancestor, which may have another name.
+    if !opened.reader.source().selects(archive) {
+        all.backups.extend(opened.reader.catalog().await?.backups);
+    }
     let is_known = all.backups.iter().any(|it| it.stored.etcd_cluster_id.as_ref() == Some(&now));
     Ok((!is_known).then(|| {
         format!("{url} is etcd cluster {now}, but the backup is from {then}: it has been restored, or is a different \

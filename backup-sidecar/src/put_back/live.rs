@@ -51,7 +51,7 @@ pub(super) struct Source {
     pub revision: i64,
     pub has_objects: bool,
     /// The one that has hashed the values of the moment.
-    pub hasher: ValueHasher,
+    pub hasher: Arc<ValueHasher>,
 }
 
 /// What [`Parts::next`] returns, in the order of the keys.

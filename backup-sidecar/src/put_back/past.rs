@@ -11,6 +11,7 @@ use super::deletion::{BeforeDeletion, Search};
 use super::destination::Destination;
 use super::identity::{prefer_own_history, why_other_cluster};
 use super::kubernetes::Kubernetes;
+use super::revisions::Revisions;
 use crate::reading::moment::announce;
 use crate::reading::opened::Opened;
 use crate::reading::selection::Selected;
@@ -44,7 +45,7 @@ impl Past {
         let member = &*destination.member;
         let mut opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
         let mut target = args.at.unwrap_or_default();
-        if args.scope.uid.is_none() {
+        if args.scope.uid.is_none() && args.revert.is_none() {
             Box::pin(prefer_own_history(&mut opened, args.choice.lenient(target)?, member)).await;
         }
         let (mut warnings, mut dying) = (Vec::new(), None);
@@ -54,8 +55,13 @@ impl Past {
             BeforeDeletion { target, named: selected.named, warnings, dying } =
                 Box::pin(search.finish(&client)).await?;
         }
-        let mut plan = opened.plan(args.choice.lenient(target)?).await?;
-        opened.check(&plan, args.choice)?;
+        let mut plan = if let Some(revisions) = args.revert {
+            Box::pin(revisions.plan(&opened, args.choice)).await?
+        } else {
+            let plan = opened.plan(args.choice.lenient(target)?).await?;
+            opened.check(&plan, args.choice)?;
+            plan
+        };
         let is_own = own.is_some_and(|own| {
             (&*own.namespace, &*own.name) == (plan.archive.namespace(), plan.archive.cluster())
         });
@@ -64,10 +70,21 @@ impl Past {
         if args.yes {
             consent::check_cluster(args, cluster_mismatch.as_deref())?;
         }
-        let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
+        let mut keyspace = Arc::new(opened.keyspace(&mut plan).await?);
+        // Without an earlier backup, the review names the objects that are still terminating.
+        while let Some(revisions) = args.revert
+            && let compacted @ 1.. = plan.manifest.compact_revision
+            && let Some(first) =
+                revisions.earlier_mark(keyspace.clone(), compacted, kubernetes.clone()).await?
+            && let Ok(earlier) =
+                Box::pin(Revisions { first, ..revisions }.plan(&opened, args.choice)).await
+        {
+            plan = earlier;
+            keyspace = Arc::new(opened.keyspace(&mut plan).await?);
+        }
         // Damage may have shortened the plan.
         args.choice.check(&plan)?;
-        announce("using", &plan);
+        announce(if args.revert.is_some() { "reverting up to" } else { "using" }, &plan);
         Ok(Self { opened, plan, keyspace, cluster_mismatch, warnings, dying })
     }
 }

@@ -3,31 +3,25 @@
 use std::collections::BTreeSet;
 
 use anyhow::ensure;
-use archive_reader::{Code, KeyName, RestorePlan, Sorted, show_key};
+use archive_reader::{ByFolder, Code, KeyName, Kind, RestorePlan, Sorted, show_key};
 use serde::Serialize;
 
+use super::changes::Changes;
 use super::findings::{Finding, Findings};
 use super::leases::Leases;
 use super::review::Reviewed;
 use super::settle::Settled;
-use super::{difference::Difference, preview::Token, sending::Done};
+use super::wanted::Layout;
+use super::{difference::Difference, sending::Done};
+use crate::reading::summary::Counts;
 use crate::terminal::output::{self, Streamed, counted};
 
-/// How the preview lists the changes.
-pub(super) enum Layout {
-    Keys,
-    /// For `--deleted`, with a description of what its selection skips.
-    Kinds(Option<String>),
-    /// No selected key exists at the moment or now.
-    NoMatch,
-}
+/// The lines of counts that a preview begins with.
+const MOST_PREFIXES: usize = 15;
 
-pub(super) fn preview(
-    reviewed: &mut Reviewed,
-    layout: &Layout,
-    revision: u64,
-    Leases { skipped: leased, .. }: &Leases,
-) -> anyhow::Result<()> {
+pub(super) fn preview(changes: &mut Changes, revision: u64) -> anyhow::Result<()> {
+    let Changes { reviewed, layout, leased: Leases { skipped: leased, .. }, left_alone, .. } =
+        changes;
     let count = reviewed.differences.count();
     let (mut deletions, mut expired) = (0, 0);
     match layout {
@@ -37,7 +31,9 @@ pub(super) fn preview(
             ));
         }
         _ if count == 0 => {}
-        Layout::Keys => (deletions, expired) = keys(&mut reviewed.differences)?,
+        Layout::Keys | Layout::Reverted(_) => {
+            (deletions, expired) = keys(&mut reviewed.differences)?;
+        }
         Layout::Kinds(skipped) => {
             let rows = reviewed.kinds.iter().map(|(kind, count)| [kind.clone(), count.to_string()]);
             output::table(["KIND", "OBJECTS"], &rows.collect::<Vec<_>>())?;
@@ -48,13 +44,28 @@ pub(super) fn preview(
             }
         }
     }
-    if let Some(skipped) = &mut reviewed.skipped {
+    for skipped in reviewed.skipped.iter_mut().chain([left_alone]) {
         let line = |it: Finding| format!("skip    {}: {}", it.key.key, it.reason);
-        output::lines(skipped.all()?.map(|it| it.map(line)))?;
+        // Those that fail the command come last, where they are seen.
+        for expected in [true, false] {
+            let all =
+                skipped.all()?.filter(|it| !it.as_ref().is_ok_and(|it| it.expected != expected));
+            output::lines(all.map(|it| it.map(line)))?;
+        }
     }
     if !leased.is_empty() {
         output::line(format!("skipped: {} with a lease: {leased}", counted(leased.count, "key")))?;
     }
+    let aim = match layout {
+        Layout::Reverted(revisions) if count == 0 => {
+            return output::line(format!(
+                "there is nothing else to revert in {}",
+                revisions.name()
+            ));
+        }
+        Layout::Reverted(revisions) => format!("to revert {}", revisions.name()),
+        _ => format!("as at revision {revision}"),
+    };
     if count == 0 {
         let has_skipped = reviewed.skipped.as_ref().is_some_and(|it| it.count() > 0);
         let other = if has_skipped || !leased.is_empty() {
@@ -77,11 +88,31 @@ pub(super) fn preview(
         ))?;
     }
     let writes = counted(count - deletions, "key");
-    output::line(format!("{writes} to write and {deletions} to delete, as at revision {revision}"))
+    output::line(format!("{writes} to write and {deletions} to delete, {aim}"))
+}
+
+/// Counts the changes by prefix, the largest groups first.
+fn prefixes(differences: &mut Sorted) -> anyhow::Result<Vec<Counts>> {
+    let mut counts = ByFolder::default();
+    for difference in Difference::all(differences)? {
+        let difference = difference?;
+        let kind = match difference.present {
+            _ if difference.deletes() => Kind::Deleted,
+            0 => Kind::Created,
+            _ => Kind::Changed,
+        };
+        counts.count(difference.key, kind);
+    }
+    Ok(counts.finish(MOST_PREFIXES).iter().map(Counts::of).collect())
 }
 
 /// Returns the number of deletions, and of keys whose lease has expired.
 fn keys(differences: &mut Sorted) -> anyhow::Result<(u64, u64)> {
+    let cells = |counts: &Counts| counts.cells(["to create", "to change", "to delete"]);
+    output::table(
+        ["CHANGES", "PREFIX"],
+        &Vec::from_iter(prefixes(differences)?.iter().map(cells)),
+    )?;
     let (mut deletions, mut expired) = (0, 0);
     let row = |it: Difference| {
         deletions += u64::from(it.deletes());
@@ -93,7 +124,7 @@ fn keys(differences: &mut Sorted) -> anyhow::Result<(u64, u64)> {
         };
         format!("{:<6}  {}{lease}", it.word(), show_key(&it.key))
     };
-    output::line("CHANGE  KEY")?;
+    output::line("\nCHANGE  KEY")?;
     let mut row = row;
     output::lines(Difference::all(differences)?.map(|it| it.map(&mut row)))?;
     Ok((deletions, expired))
@@ -123,6 +154,8 @@ struct Json<'a> {
     changes: Streamed<'a, Planned>,
     deleted: u64,
     inexact: Option<&'a str>,
+    left_alone: Streamed<'a, Finding>,
+    prefixes: Vec<Counts>,
     preview: String,
     refused: Streamed<'a, Refused>,
     revision: u64,
@@ -152,13 +185,12 @@ pub(super) struct Outcome {
 
 /// Fails unless every difference that was meant to be written was written, and has stayed.
 pub(super) fn result(
-    Reviewed { mut differences, mut skipped, .. }: Reviewed,
-    leased: &Leases,
+    Changes { reviewed, leased, mut left_alone, token, layout, .. }: Changes,
     Outcome { done, is_final, mut settled }: Outcome,
     plan: &RestorePlan,
-    token: Token,
     is_json: bool,
 ) -> anyhow::Result<()> {
+    let Reviewed { mut differences, mut skipped, .. } = reviewed;
     let Done { written, deleted, mut changed, mut refused } = done;
     let left = changed.entries()?.map(|entry| entry.map(|(key, _)| show_key(&key).into_owned()));
     let failed = refused.entries()?.map(|entry| {
@@ -172,11 +204,14 @@ pub(super) fn result(
             let (had_lease, keeps_lease) = (it.old_lease != 0, it.lease != 0);
             Planned { change: it.word(), had_lease, keeps_lease, key: it.key.as_slice().into() }
         };
+        let prefixes = prefixes(&mut differences)?;
         output::json(&Json {
             changed_meanwhile: Streamed::new(left),
             changes: Streamed::new(Difference::all(&mut differences)?.map(|it| it.map(change))),
             deleted,
             inexact: plan.inexact.as_deref(),
+            left_alone: Streamed::new(left_alone.all()?),
+            prefixes,
             preview: token.to_string(),
             refused: Streamed::new(failed),
             revision: plan.revision,
@@ -195,6 +230,12 @@ pub(super) fn result(
         )?;
         let verb = if written == 1 { "was" } else { "were" };
         output::line(format!("{} {verb} written and {deleted} deleted", counted(written, "key")))?;
+    }
+    if matches!(layout, Layout::Reverted(_)) && is_final && !is_json && !leased.skipped.is_empty() {
+        let keys = counted(leased.skipped.count, "key");
+        output::line(format!(
+            "skipped {keys} with a lease; to revert those too, pass --skip-leased=false"
+        ))?;
     }
     if let Some(settled) = settled.as_mut().filter(|_| !is_json) {
         print_settled(settled)?;
@@ -215,6 +256,11 @@ pub(super) fn result(
         "{} {} changed since the comparison and left alone; run it without --yes to see what differs now",
         counted(changed.count(), "key"),
         if changed.count() == 1 { "was" } else { "were" },
+    );
+    ensure!(
+        left_alone.errors == 0 || !is_final,
+        "skipped {} that a client has written since; see the list above. To discard those writes, pass --overwrite",
+        counted(left_alone.errors, "key")
     );
     let skipped = skipped.filter(|_| is_final).map_or(0, |it| it.errors);
     ensure!(

@@ -160,7 +160,7 @@ impl Judge<'_> {
             }
             if object.is(|it| it.is_terminating) {
                 let reason = "it has a deletionTimestamp at that moment, so Kubernetes will delete it again; pick an \
-                              earlier moment, or use `get --for-apply`";
+                              earlier moment, or use --deleted or `get --for-apply`";
                 self.prerequisites.cancel(&object);
                 self.name(&object, reason, object.is(Metadata::is_replaceable))?;
             } else if let Some(reason) = addresses.conflict(&object, &self.prerequisites).await? {

@@ -1,8 +1,10 @@
-//! Asks the running etcd whether objects were deleted after the last stored revision.
+//! Asks the running etcd for its changes after the last stored revision.
 
 use std::collections::HashMap;
 
+use anyhow::Context;
 use etcd::MemberClient;
+use snapshot::{Record, build::Change};
 use tokio::time::timeout;
 
 use super::live::READ_TIMEOUT;
@@ -25,23 +27,15 @@ impl Unstored {
 
     async fn count(&mut self, client: &MemberClient, all: &[Named]) -> anyhow::Result<()> {
         let present = client.moment(READ_TIMEOUT).await?.revision;
-        let mut seen = self.stored;
-        if seen >= present {
-            return Ok(());
-        }
-        let mut watch = client.watch(seen + 1).await?;
-        while seen < present {
-            for revision in timeout(READ_TIMEOUT, watch.next()).await?? {
-                seen = revision.revision;
-                for change in revision.changes.iter().filter(|change| change.deletes) {
-                    let (key, _) = change.key_and_value()?;
-                    for named in all.iter().filter(|named| named.contains(&key)) {
-                        *self.deletions.entry(named.text.clone()).or_default() += 1;
-                    }
-                }
+        replay(client, self.stored, present, |record| {
+            for named in
+                all.iter().filter(|named| record.is_deletion && named.contains(&record.key))
+            {
+                *self.deletions.entry(named.text.clone()).or_default() += 1;
             }
-        }
-        Ok(())
+            Ok(())
+        })
+        .await
     }
 
     pub fn deletions(&self, named: &Named) -> usize {
@@ -58,4 +52,32 @@ impl Unstored {
             )
         })
     }
+}
+
+/// Calls `visit` with each change of the running etcd after one revision, at least up to another.
+pub(super) async fn replay(
+    client: &MemberClient,
+    mut seen: u64,
+    until: u64,
+    mut visit: impl FnMut(Record) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    if seen >= until {
+        return Ok(());
+    }
+    let mut watch = client.watch(seen + 1).await?;
+    while seen < until {
+        for changed in timeout(READ_TIMEOUT, watch.next()).await?? {
+            seen = changed.revision;
+            for change in changed.changes {
+                let row = Change {
+                    revision: seen,
+                    sub: 0,
+                    deletes: change.deletes,
+                    value: change.stored.into(),
+                };
+                visit(row.record().context("etcd has sent a change that cannot be read")?)?;
+            }
+        }
+    }
+    Ok(())
 }

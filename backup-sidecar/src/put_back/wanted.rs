@@ -5,10 +5,10 @@ use std::sync::Arc;
 use archive_reader::{Keyspace, Selection};
 
 use super::args::PutBackArgs;
-use super::dependents;
 use super::kubernetes::Kubernetes;
 use super::left_out::LeftOut;
-use super::report::Layout;
+use super::revisions::Revisions;
+use super::{dependents, revert};
 use crate::reading::moment::blocking;
 use crate::reading::selection::Selected;
 use crate::reading::selection::objects::Naming;
@@ -24,6 +24,17 @@ pub(super) struct Wanted {
     pub left_out: LeftOut,
 }
 
+/// How the preview lists the changes.
+pub(super) enum Layout {
+    Keys,
+    /// Like `Keys`, for `--revert`.
+    Reverted(Revisions),
+    /// For `--deleted`, with a description of what its selection skips.
+    Kinds(Option<String>),
+    /// No selected key exists at the moment or now.
+    NoMatch,
+}
+
 /// Adds the named objects to `selected`. With `--deleted` a search may have added them already, and their dependents
 /// are looked up.
 pub(super) async fn select(
@@ -36,13 +47,13 @@ pub(super) async fn select(
     if !args.deleted {
         naming.check_other_prefixes(keyspace, args.choice.strict).await?;
         selected.named.extend(naming.learn(keyspace).await?.finish()?);
-        let selection = selected.selection();
-        return Ok(Wanted {
-            arguments: selected,
-            selection,
-            layout: Layout::Keys,
-            left_out: LeftOut::default(),
-        });
+        selected.is_escaped = args.revert.is_some();
+        let mut selection = selected.selection();
+        if let Some(revisions) = args.revert {
+            selection = revert::narrow(args, revisions, keyspace.clone(), selection).await?;
+        }
+        let layout = args.revert.map_or(Layout::Keys, Layout::Reverted);
+        return Ok(Wanted { arguments: selected, selection, layout, left_out: LeftOut::default() });
     }
     if selected.named.is_empty() {
         selected.named = naming.learn(keyspace).await?.finish()?;

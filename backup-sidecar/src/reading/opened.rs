@@ -53,8 +53,16 @@ impl OpenStore {
         Ok(Self::of(location, keyed, args, scope))
     }
 
-    /// For commands that only read. In a sidecar's pod they also read the copy.
+    /// For commands that only read. They also read the cluster's ancestors, and in a sidecar's pod the copy.
     pub async fn with_copy(args: &StoreArgs, scope: &ScopeArgs) -> anyhow::Result<Self> {
+        let mut opened = Self::both_stores(args, scope).await?;
+        if scope.uid.is_none() || scope.with_ancestors {
+            opened.reader = opened.reader.with_ancestors(opened.store.clone());
+        }
+        Ok(opened)
+    }
+
+    async fn both_stores(args: &StoreArgs, scope: &ScopeArgs) -> anyhow::Result<Self> {
         let location = config::location(&args.store)?;
         let keys = config::keys(&args.key, &[])?;
         let first = location.open(config::store_timeouts()?).await?;

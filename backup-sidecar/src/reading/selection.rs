@@ -61,9 +61,22 @@ pub(crate) struct Selected {
     pub keys: Vec<Vec<u8>>,
     pub prefixes: Vec<OsString>,
     pub named: Vec<Named>,
+    /// Whether a backslash in a prefix always begins an escape, as in the prefixes that we print.
+    pub is_escaped: bool,
 }
 
 impl SelectionArgs {
+    /// Selects all keys unless the command line selects some.
+    pub fn default_to_all(&mut self) {
+        if self.is_empty() && !self.objects.is_used() {
+            self.prefix.push(OsString::new());
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.keys.is_empty() && self.key_from.is_none() && self.prefix.is_empty()
+    }
+
     /// The caller adds the result of the [`Naming`] to [`Selected::named`].
     pub fn read(&self) -> anyhow::Result<(Selected, Naming)> {
         if self.objects.is_used() {
@@ -82,8 +95,7 @@ impl SelectionArgs {
             }
         }
         selected.keys.extend(self.key_from.as_deref().map(key_from).transpose()?);
-        let is_empty = self.keys.is_empty() && self.key_from.is_none() && self.prefix.is_empty();
-        if is_empty || selected.keys.iter().any(Vec::is_empty) {
+        if self.is_empty() || selected.keys.iter().any(Vec::is_empty) {
             let advice = "specify a key or --prefix; --prefix '' selects all keys, and -n NAMESPACE selects \
                           Kubernetes objects";
             return Err(Usage(advice.into()).into());
@@ -116,6 +128,9 @@ fn mixed() -> Usage {
 impl Selected {
     pub fn selection(&self) -> Selection {
         let (mut keys, mut prefixes) = (self.keys.clone(), readings(&self.prefixes));
+        if self.is_escaped {
+            prefixes = self.prefixes.iter().map(|it| parse_key(it.as_encoded_bytes())).collect();
+        }
         let plain = Selection::new(keys.clone(), prefixes.clone());
         if self.named.is_empty() {
             return plain;

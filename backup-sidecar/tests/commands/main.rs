@@ -54,6 +54,7 @@ mod put_back;
 mod put_back_guards;
 mod quiet;
 mod restored_histories;
+mod reverting;
 mod samples;
 mod source;
 mod succession;

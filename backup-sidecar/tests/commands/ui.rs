@@ -1,5 +1,7 @@
 //! `ui` and its page. The steps in the browser are in `backup-sidecar/ui/tests/walks.js`.
 
+mod listed;
+
 use std::path::Path;
 use std::process::Stdio;
 
@@ -77,11 +79,15 @@ impl Page {
 
 /// Runs a line in a shell that has nothing but the binary on its path.
 async fn paste(archive: &Archive, line: &str) {
+    let run = try_to_paste(archive, line).await;
+    assert_eq!(run.code, Some(0), "{line}: {run:?}");
+}
+
+async fn try_to_paste(archive: &Archive, line: &str) -> Run {
     let program = Path::new(env!("CARGO_BIN_EXE_etcd-backup-sidecar"));
     let mut shell = archive.command_of(Path::new("/bin/sh"), &["-c", line]);
     shell.env_clear().env("PATH", program.parent().unwrap()).env("TMPDIR", archive.scratch("."));
-    let run = Run::of(shell.spawn().unwrap()).await;
-    assert_eq!(run.code, Some(0), "{line}: {run:?}");
+    Run::of(shell.spawn().unwrap()).await
 }
 
 async fn stop(child: Child) {
@@ -208,7 +214,18 @@ async fn the_bars_of_a_snapshot_file_lead_to_single_keys() {
 #[ignore = "needs Chromium"]
 async fn an_empty_store_is_explained() {
     let archive = Archive::in_a_folder();
-    assert!(Page::start(&archive, &[]).await.walk("empty").await.is_empty());
+    let advised = Page::start(&archive, &["--cluster=kv"]).await.walk("empty").await;
+    let words = advised[0].split(' ').skip(1).collect::<Vec<_>>();
+    assert_eq!(
+        words,
+        [
+            "follow",
+            "--cluster",
+            "kv",
+            "--store",
+            &format!("file://{}", archive.url().trim_start_matches("file://"))
+        ]
+    );
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ mod deleted;
 mod lasting;
 mod order;
 mod readable;
+mod reverted;
 
 use etcd::MemberClient;
 use serde_json::{Value, json};

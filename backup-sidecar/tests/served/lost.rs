@@ -105,11 +105,16 @@ async fn the_default_log_gives_way_on_a_volume_that_just_fits_five_backups() {
     };
     resize(64 << 20);
     let client = cluster.client(0).await;
-    // Small values, because each write copies the last page of the database, and a backup has both copies.
     for number in 0..64 {
         let noise: Vec<_> = std::iter::repeat_with(|| fastrand::u8(..)).take(16 << 10).collect();
         client.put(format!("/noise/{number}").as_bytes(), &noise).await.unwrap();
     }
+    // A backup also has the free pages, and each write leaves one with a copy of the last page. The backups are of one
+    // size only if no such page has noise.
+    for _ in 0..8 {
+        client.put(b"/padding", &[0; 4096]).await.unwrap();
+    }
+    cluster.etcdctl("defrag");
     let site = Site::of(&cluster, &archive, 3600, 5);
     site.change("policy", json!({"backupIntervalInSecond": 3600}));
     site.change("hasDefaults", json!(true));

@@ -6,7 +6,7 @@
  * @typedef {{time: number, passed: boolean}} Drill
  * @typedef {{id: string, time: number, revision: number, size: number, reason: string, problem: string | null, drills: Drill[]}} Backup
  * @typedef {Period & {kind: "missing" | "damaged" | "stopped", revisions: [number, number] | null}} Gap
- * @typedef {{writes: number, deletes: number, first: Point | null}} Tally
+ * @typedef {{writes: number, deletes: number, first: Point | null, last: Point | null}} Tally
  * @typedef {Tally & {path: string, name: string, isKey: boolean}} KeyGroup
  * @typedef {Point & {change: "created" | "changed" | "deleted", time: number, before: number}} Version
  * @typedef {{text: string, isCut: boolean, size: number, sha256: string}} Value
@@ -19,6 +19,8 @@
  * @property {boolean} isPlugin
  * @property {boolean} isInstallation Whether the plugin serves an installation of the chart etcd-backup, and not a Cluster.
  * @property {boolean} isFile Whether `store` is a snapshot file, which is then the only backup.
+ * @property {string | null} backUp The command that takes a backup.
+ * @property {string | null} follow The command that writes the change log, unless that is a setting.
  * @property {number} now
  * @property {[number, number] | null} logged The first and the last second of the change log.
  * @property {number} grain The seconds that are counted together.
@@ -51,7 +53,8 @@
  * @typedef {object} Answers
  * @property {Overview} overview
  * @property {Activity} activity
- * @property {{total: Tally, groups: KeyGroup[], problems: string[]}} keys
+ * @property {{total: Tally, isComplete: boolean, groups: KeyGroup[], leased: string[], problems: string[]}} keys
+ * @property {(Period & {prefix: string}) | null} burst
  * @property {{versions: Version[], earlier: number, later: number, problems: string[]}} versions
  * @property {Value | null} value
  * @property {UsageReport} usage

@@ -1,72 +1,87 @@
 // The commands that undo what is selected. The server writes and quotes them.
 
 import { ask } from "./api.js";
-import { Panel, button, byId, element, fill, hint } from "./dom.js";
+import { Panel, button, byId, element, fill, hint, notice } from "./dom.js";
 import { time } from "./format.js";
 
 /**
- * @import { Backup, Point, Version } from "./api.js"
- * @import { Below } from "./keys.js"
+ * @import { Backup, Version } from "./api.js"
+ * @import { Listed } from "./keys.js"
  */
 
+const CHECKING = "Checking that this moment can be restored…";
+
 export class Commands {
-  #panel = new Panel("commands");
+  /** For the listed keys. It stays while a version or a backup is selected. */
+  #listed = new Panel("commands");
+  #others = new Panel("other-commands");
   /** Whether the commands are those of the kubectl plugin. */
   isPlugin = false;
   /** Whether the plugin's `restore` only prints steps. */
   isInstallation = false;
 
   clear() {
-    this.#panel.show(hint("A command appears here for the changes that you select."));
+    this.#listed.show(hint("A command appears here for the changes that you select."));
+    this.clearKey();
   }
 
-  /** @param {Below} below */
-  forPrefix({ prefix, onlyDeletes, first }) {
-    const at = before(first);
-    const keys = prefix === "" ? "every key" : "every key with this prefix";
+  clearKey() {
+    this.#others.show();
+  }
+
+  /** @param {Listed} listed */
+  forList({ prefix, onlyDeletes, first, last, isComplete }) {
+    byId("undo").hidden = false;
+    if (!isComplete) {
+      this.#listed.show(notice("These changes lie on both sides of a restore or of a hole in the log. Select one side, or a single key."));
+      return;
+    }
     const [title, effect] = onlyDeletes
-      ? ["Bring back the deleted keys", `It writes ${keys} that existed just before the first of these deletes and is missing now.`]
-      : ["Put back these keys", `It resets ${keys} to just before the first of these changes, and deletes those that are newer.`];
-    this.#load({ ...at, prefix, deleted: onlyDeletes }, title, effect, `revision ${at.revision}`);
+      ? ["Bring back the deleted keys", "Each listed key gets the value that it had before its deletion."]
+      : ["Undo these changes", "Each listed key returns to its state before these changes, so those that they created are deleted."];
+    const skips = "It skips and names the keys that have a lease or were written since, and changes no others.";
+    const parameters = { history: first.history, revisions: `${first.revision}-${last.revision}`, prefix, deleted: onlyDeletes };
+    this.#listed.load(CHECKING, async (signal) => {
+      const { putBack, restore } = await ask("commands", parameters, signal);
+      this.#listed.show(putBack !== null && command("put-back", title, `${effect} ${skips} ${this.#asks()}`, putBack));
+      if (!this.#others.element.hasChildNodes()) this.#others.show(this.#restore(`revision ${first.revision - 1}`, restore));
+    });
   }
 
   /**
    * @param {string} key
    * @param {Version} version
+   * @param {boolean} overwrites Whether the key has later changes.
    */
-  forVersion(key, version) {
-    const at = before(version);
-    const effect =
-      version.change === "created"
-        ? "The key did not exist before this change, so the command deletes it."
-        : `It writes the value that the key had just before it was ${version.change}.`;
-    this.#load({ ...at, key, deleted: version.change === "deleted" }, "Put back this key", effect, `revision ${at.revision}`);
+  forVersion(key, { history, revision, change }, overwrites) {
+    const [title, effect] =
+      change === "created"
+        ? ["Delete this key", "The key did not exist before this change."]
+        : [change === "deleted" ? "Bring back this key" : "Undo this change", `It writes the value that the key had just before it was ${change}.`];
+    const later = overwrites ? " The key's later changes are lost." : "";
+    const undoes = "It undoes the object's last deletion, with its dependents and a namespace's contents, and checks that they stay.";
+    this.#others.load(CHECKING, async (signal) => {
+      const { object, putBack, restore } = await ask("commands", { history, revisions: revision, key, deleted: change === "deleted", overwrites }, signal);
+      this.#others.show(
+        object !== null && command("deleted", "Bring back this object", `${undoes} ${this.#asks()}`, object),
+        putBack !== null && command("put-back-key", title, `${effect}${later} It skips a key with a lease. ${this.#asks()}`, putBack),
+        this.#restore(`revision ${revision - 1}`, restore),
+      );
+    });
   }
 
   /** @param {Backup} backup */
   forBackup(backup) {
-    this.#load({ backup: backup.id }, "", "", `the backup of ${time(backup.time)}`);
+    byId("undo").hidden = false;
+    this.#others.load(CHECKING, async (signal) => {
+      const { restore } = await ask("commands", { backup: backup.id }, signal);
+      this.#others.show(this.#restore(`the backup of ${time(backup.time)}`, restore));
+    });
     byId("undo").scrollIntoView({ block: "nearest" });
   }
 
-  /**
-   * @param {Record<string, string | number | boolean>} parameters
-   * @param {string} title Of `put-back`.
-   * @param {string} effect Of `put-back`.
-   * @param {string} moment
-   */
-  #load(parameters, title, effect, moment) {
-    byId("undo").hidden = false;
-    this.#panel.load("Checking that this moment can be restored…", async (signal) => {
-      const { object, putBack, restore } = await ask("commands", parameters, signal);
-      const endpoints = this.isPlugin ? "" : " Add --endpoints if etcd runs elsewhere.";
-      const undoes = "It undoes the object's last deletion, with its dependents and a namespace's contents, and checks that they stay.";
-      this.#panel.show(
-        object !== null && command("deleted", "Bring back this object", `${undoes} It shows a preview and asks first.${endpoints}`, object),
-        putBack !== null && command("put-back", title, `${effect} It leaves keys with leases alone, such as locks. It shows a preview and asks first.${endpoints}`, putBack),
-        this.#restore(moment, restore),
-      );
-    });
+  #asks() {
+    return `It shows a preview and asks first.${this.isPlugin ? "" : " Add --endpoints if etcd runs elsewhere."}`;
   }
 
   /**
@@ -82,9 +97,6 @@ export class Commands {
       : command("restore", "Get the whole database", `It writes etcd.db as of ${moment}, for etcdutl snapshot restore.`, text);
   }
 }
-
-/** @param {Point} point */
-const before = ({ history, revision }) => ({ history, revision: revision - 1 });
 
 /**
  * @param {string} name

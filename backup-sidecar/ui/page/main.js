@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { Commands } from "./commands.js";
 import { Panel, byId } from "./dom.js";
-import { Keys } from "./keys.js";
+import { Keys, remembered } from "./keys.js";
 import { summarize } from "./summary.js";
 import { Timeline } from "./timeline.js";
 import { Usage } from "./usage.js";
@@ -14,16 +14,16 @@ let timeline;
 const notices = new Panel("notices");
 const commands = new Commands();
 const usage = new Usage();
-const versions = new Versions((key, version) => commands.forVersion(key, version));
+const versions = new Versions(commands.forVersion.bind(commands));
 const keys = new Keys(
-  (below) => {
+  (listed) => {
     versions.clear();
-    if (below) commands.forPrefix(below);
+    if (listed) commands.forList(listed);
     else commands.clear();
   },
-  (key, first) => {
-    commands.clear();
-    versions.show(key, first, timeline?.hasHoles ?? false);
+  (key, last) => {
+    commands.clearKey();
+    versions.show(key, last, timeline?.hasHoles ?? false);
   },
 );
 
@@ -38,7 +38,12 @@ function refresh() {
     const shown = summarize(overview, onBackup);
     byId("timeline").hidden = byId("details").hidden = !overview.logged;
     if (timeline) timeline.update(overview);
-    else if (overview.logged) timeline = new Timeline(overview, keys.show.bind(keys), onBackup);
+    else if (overview.logged) timeline = new Timeline(overview, keys.show.bind(keys), onBackup, keys.list);
+    const selected = remembered();
+    if (timeline && selected) {
+      timeline.mark(selected.period);
+      keys.open(selected);
+    }
     usage.update(overview);
     notices.show(...shown);
   });

@@ -19,6 +19,7 @@ export class Timeline {
   #charts = { writes: new Chart("writes", false), deletes: new Chart("deletes", true) };
   #progress = new Panel("progress");
   #overview;
+  #list;
   #onSelect;
   #onBackup;
   /** @type {Period} */
@@ -35,10 +36,12 @@ export class Timeline {
 
   /**
    * @param {Overview} overview
-   * @param {(period: Period, onlyDeletes: boolean, gaps: string[]) => void} onSelect
+   * @param {(period: Period, onlyDeletes: boolean, gaps: string[], prefix: string) => void} onSelect
    * @param {(backup: Backup) => void} onBackup
+   * @param {Panel} list Where the selected changes are shown.
    */
-  constructor(overview, onSelect, onBackup) {
+  constructor(overview, onSelect, onBackup, list) {
+    this.#list = list;
     this.#overview = overview;
     this.#onSelect = onSelect;
     this.#onBackup = onBackup;
@@ -55,6 +58,13 @@ export class Timeline {
   update(overview) {
     this.#overview = overview;
     this.#offerPeriods();
+  }
+
+  /** @param {Period} selected */
+  mark(selected) {
+    this.#selected = selected;
+    this.#ends = { anchor: selected.from, moving: selected.to - 1 };
+    this.#drawSelection();
   }
 
   #offerPeriods() {
@@ -136,7 +146,7 @@ export class Timeline {
 
     const most = Math.max(...deletes);
     byId("largest").hidden = most === 0;
-    fill(byId("largest"), `Most deletes: ${number(most)} at ${clock(grid.from + deletes.indexOf(most) * grid.width).slice(0, grid.width < MINUTE ? 8 : 5)}`);
+    fill(byId("largest"), `Most deletes, at ${clock(grid.from + deletes.indexOf(most) * grid.width).slice(0, grid.width < MINUTE ? 8 : 5)}`);
     this.#drawSelection();
   }
 
@@ -182,11 +192,11 @@ export class Timeline {
     this.#drawSelection();
   }
 
-  #announce() {
+  #announce(prefix = "") {
     const selected = this.#selected;
     if (!selected) return;
     const gaps = this.#activity?.gaps.filter(({ from, to }) => from < selected.to && selected.from <= to) ?? [];
-    this.#onSelect(selected, this.#onlyDeletes, gaps.map(describe));
+    this.#onSelect(selected, this.#onlyDeletes, gaps.map(describe), prefix);
   }
 
   /** @param {number} x */
@@ -254,11 +264,15 @@ export class Timeline {
       this.#announce();
     });
     byId("largest").addEventListener("click", () => {
-      const deletes = this.#activity?.deletes ?? [];
+      const [deletes, { grain }] = [this.#activity?.deletes ?? [], this.#overview];
       const bar = deletes.indexOf(Math.max(...deletes));
-      this.#onlyDeletes = true;
-      this.#select(bar, bar);
-      this.#announce();
+      const tallest = this.#periodOf(bar, bar);
+      this.#list.load("Reading the log…", async (signal) => {
+        const { from, to, prefix } = (await ask("burst", tallest, signal)) ?? { ...tallest, prefix: "" };
+        this.#onlyDeletes = true;
+        this.mark({ from: from - (from % grain), to });
+        this.#announce(prefix);
+      });
     });
     byId("zoom").addEventListener("click", () => {
       if (!this.#selected) return;

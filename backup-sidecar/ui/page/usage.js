@@ -1,7 +1,7 @@
 // What fills a backup's database, as bars. A click on a bar shows what is in it.
 
 import { ask } from "./api.js";
-import { Panel, button, byId, element, fill, hint, notice, press } from "./dom.js";
+import { Panel, button, byId, element, fill, fillRows, hint, notice, press, withCode } from "./dom.js";
 import { bytes, counted, sentence, time } from "./format.js";
 
 /**
@@ -22,6 +22,8 @@ export class Usage {
   #list = new Panel("usage-groups");
   /** @type {Backup | undefined} */
   #backup;
+  /** @type {string | null} */
+  #backUp = null;
   /**
    * From all keys to the ones that are shown. Empty until the user asks, because the backup must be downloaded.
    * @type {Step[]}
@@ -39,11 +41,12 @@ export class Usage {
   }
 
   /** @param {Overview} overview */
-  update({ backups, isFile }) {
+  update({ backups, isFile, backUp }) {
     const backup = backups.find(({ problem }) => problem === null);
     byId("usage").hidden = !backup;
     if (!backup || backup.id === this.#backup?.id) return;
     this.#backup = backup;
+    this.#backUp = backUp;
     const source = `The backup of ${time(backup.time)}, revision ${backup.revision}. Later changes are not counted.`;
     fill(byId("usage-source"), isFile ? `Revision ${backup.revision}` : source);
     if (isFile || this.#trail.length > 0) this.#start();
@@ -71,7 +74,8 @@ export class Usage {
       const report = await ask("usage", { ...step.question, backup: backup.id }, signal);
       byId("usage-bar").hidden = false;
       press(byId("groupings"), byId(`by-${report.by}`));
-      fill(byId("usage-whole"), ...report.warnings.map(sentence).map(notice), ...whole(report));
+      const age = this.#backUp !== null && notice(`This is etcd as of ${time(backup.time)}. Before you act on it, run \`${this.#backUp}\` and click Refresh.`);
+      fill(byId("usage-whole"), ...report.warnings.map(sentence).map(notice), age, ...whole(report));
       this.#draw(report, step.question);
     });
   }
@@ -107,7 +111,7 @@ export class Usage {
     const sum = element("div", "row size total", element("span", "name", "Total"), element("span", "bar"), ...cells(selected));
     const unlisted = groupCount - groups.length;
     const more = unlisted > 0 && hint(`Not listed: ${counted(unlisted, "smaller group")} with ${bytes(size(rest))}.`);
-    this.#list.show(element("div", "rows", sum, ...groups.map(row)), more);
+    this.#list.show(fillRows(element("div", "rows"), sum, ...groups.map(row)), more);
   }
 }
 
@@ -167,6 +171,6 @@ function whole(report) {
     element("p", "figure", element("strong", "", bytes(report.size)), element("span", "quiet", `${bytes(report.sizeInUse)} in use`)),
     element("div", "bar", ...parts.map(([kind, value]) => part(kind, value, report.size))),
     element("ul", "legend", ...legend),
-    element("ul", "advice", ...report.advice.map(({ helps, text }) => element("li", helps ? "helps" : "quiet", text))),
+    element("ul", "advice", ...report.advice.map(({ helps, text }) => element("li", helps ? "helps" : "quiet", ...withCode(text)))),
   ];
 }

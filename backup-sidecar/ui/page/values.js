@@ -10,6 +10,9 @@ import { bytes, counted } from "./format.js";
  * @import { Line } from "./diff.js"
  */
 
+/** The characters that stay on each side of a fold within a line. */
+const CONTEXT = 60;
+
 export class Values {
   #panel = new Panel("values");
   #isRevealed = false;
@@ -44,6 +47,9 @@ export class Values {
       ]);
       const size = (/** @type {Value | null} */ value) => (value ? bytes(value.size) : "none");
       this.#panel.show(bar(`Before: ${size(before)}. After: ${size(after)}.`), ...compare(before, after));
+      const change = this.#panel.element.querySelector("mark") ?? this.#panel.element.querySelector(".removed, .added");
+      const box = change?.closest(".diff");
+      if (change && box) box.scrollTop = change.getBoundingClientRect().top - box.getBoundingClientRect().top - box.clientHeight / 3;
     });
   }
 }
@@ -94,7 +100,18 @@ function line({ kind, text }, other) {
   if (!other) return element("div", `line ${kind}`, text);
   const [head, tail] = commonEnds(text, other.text);
   const end = text.length - tail;
-  return element("div", `line ${kind}`, text.slice(0, head), element("mark", "", text.slice(head, end)), text.slice(end));
+  return element("div", `line ${kind}`, ...shortened(text.slice(0, head)), element("mark", "", text.slice(head, end)), ...shortened(text.slice(end)));
+}
+
+/**
+ * Folds the middle of an unchanged part, so that the old and the new text of a long line are in view together.
+ * @param {string} text
+ */
+function shortened(text) {
+  const letters = Array.from(text);
+  if (letters.length <= 3 * CONTEXT) return [text];
+  const made = button("quiet", () => made.replaceWith(letters.slice(CONTEXT, -CONTEXT).join("")), "…");
+  return [letters.slice(0, CONTEXT).join(""), made, letters.slice(-CONTEXT).join("")];
 }
 
 /** @param {Line[]} lines */

@@ -1,7 +1,7 @@
 // The logged changes of one key.
 
 import { ask } from "./api.js";
-import { Panel, button, byId, element, fill, hint, notice, press } from "./dom.js";
+import { Panel, button, byId, element, fill, fillRows, hint, notice, press } from "./dom.js";
 import { counted, sentence, time } from "./format.js";
 import { Values } from "./values.js";
 
@@ -12,7 +12,7 @@ export class Versions {
   #values = new Values();
   #onVersion;
 
-  /** @param {(key: string, version: Version) => void} onVersion */
+  /** @param {(key: string, version: Version, hasLater: boolean) => void} onVersion */
   constructor(onVersion) {
     this.#onVersion = onVersion;
     this.clear();
@@ -36,7 +36,7 @@ export class Versions {
     this.#list.load("Reading the log…", async (signal) => {
       const { versions, earlier, later, problems } = await ask("versions", { key, ...around }, signal);
       const rows = element("div", "rows");
-      const listed = versions.map((version) => ({ version, row: this.#row(key, version, rows) })).reverse();
+      const listed = versions.map((version) => ({ version, row: this.#row(key, version, later > 0 || version !== versions.at(-1), rows) })).reverse();
       /** @type {(count: number, word: string, next: Version | undefined) => HTMLElement | false} */
       const more = (count, word, next) =>
         count > 0 && !!next && button("row more", () => this.show(key, { history: next.history, revision: next.revision }, hasHoles), counted(count, `${word} change`));
@@ -45,7 +45,7 @@ export class Versions {
         return [row, isFirst && element("div", "row more", "etcd was restored or replaced")];
       });
       const holes = hasHoles && hint("The log has holes, so a change may be missing here.");
-      fill(rows, more(later, "later", versions.at(-1)), ...withRestores, more(earlier, "earlier", versions[0]));
+      fillRows(rows, more(later, "later", versions.at(-1)), ...withRestores, more(earlier, "earlier", versions[0]));
       this.#list.show(...problems.map(sentence).map(notice), rows, holes);
       const chosen = listed.find(({ version }) => version.history === around.history && version.revision === around.revision);
       if (!chosen) return;
@@ -57,13 +57,14 @@ export class Versions {
   /**
    * @param {string} key
    * @param {Version} version
+   * @param {boolean} hasLater
    * @param {HTMLElement} rows
    */
-  #row(key, version, rows) {
+  #row(key, version, hasLater, rows) {
     const select = () => {
       press(rows, row);
       this.#values.show(key, version);
-      this.#onVersion(key, version);
+      this.#onVersion(key, version, hasLater);
     };
     const change = element("span", `change ${version.change}`, version.change);
     const row = button("row version", select, change, element("span", "", time(version.time)), element("span", "count quiet", `revision ${version.revision}`));

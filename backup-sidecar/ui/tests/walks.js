@@ -26,7 +26,8 @@ const WALKS = {
     await page.getByRole("button", { name: MARKUP }).click();
     await shows(page, '.version[aria-pressed="true"]', /deleted/);
     assert.deepEqual(await page.locator(".version .change").allInnerTexts(), ["deleted", "changed"]);
-    await copy(page, "put-back");
+    await copy(page, "put-back-key");
+    await shows(page, "#put-back code", /--only-deletions --prefix \/shop\/ /);
     assert.deepEqual(asked.filter((url) => url.includes("api/value")), []);
     assert.doesNotMatch(await page.content(), /hunter/);
 
@@ -41,7 +42,44 @@ const WALKS = {
 
     await page.getByRole("button", { name: String.raw`\xff\n\'$(id)` }).click();
     await shows(page, "#values", /Values are hidden/);
-    await copy(page, "put-back");
+    await copy(page, "put-back-key");
+
+    // The selection stays.
+    for (const renew of [() => page.reload(), () => page.getByRole("button", { name: "Refresh" }).click()]) {
+      await Promise.all([page.waitForResponse(/api\/versions/), renew()]);
+      await shows(page, "#put-back-key code", /\\xff/);
+    }
+    const age = await page.locator("#facts").innerText();
+    await page.waitForFunction((earlier) => document.getElementById("facts")?.innerText !== earlier, age);
+  },
+
+  async mostDeletes(page) {
+    await counted(page);
+    await page.locator("#largest").click();
+    await copyWithKeys(page);
+  },
+
+  async allChanges(page) {
+    await counted(page);
+    await dragAcross(page, "#writes");
+    await copyWithKeys(page);
+  },
+
+  async allDeletes(page) {
+    await counted(page);
+    await dragAcross(page, "#deletes");
+    await copyWithKeys(page);
+  },
+
+  async slowDeletion(page) {
+    await counted(page);
+    await page.locator("#largest").click();
+    await page.getByRole("button", { name: "Show more" }).click();
+    await shows(page, "#key-list .key", /^lockleased1 deleted$/);
+    await page.locator("#put-back").waitFor();
+    await page.keyboard.press("Tab");
+    assert.equal(await page.locator("#put-back button:focus").count(), 1, "Copy does not follow the list");
+    await copyWithKeys(page);
   },
 
   async restored(page) {
@@ -52,6 +90,7 @@ const WALKS = {
     assert.deepEqual([await page.locator(".gap.missing").count(), await page.locator(".restore").count()], [1, 1]);
     await dragAcross(page, "#writes");
     await shows(page, "#key-list .notice", /revision 4 is missing/);
+    await shows(page, "#commands .notice", /both sides of a restore or of a hole/);
     await page.getByRole("button", { name: "/fig" }).click();
     await shows(page, "#version-list", /etcd was restored or replaced/);
     // Both histories have revision 3.
@@ -85,7 +124,7 @@ const WALKS = {
     await clickSpike(page);
     await page.getByRole("button", { name: "/registry/secrets/shop/db" }).click();
     await shows(page, "#deleted code", /put-back --deleted secrets\/db --object-namespace shop --encryption-config /);
-    await shows(page, "#put-back code", /put-back \/registry\/secrets\/shop\/db --at \d+ (--backup \S+ )?--encryption-config /);
+    await shows(page, "#put-back-key code", /put-back \/registry\/secrets\/shop\/db --revert \d+ (--backup \S+ )?--encryption-config /);
     await copy(page, "deleted");
     await page.getByRole("button", { name: "Show values" }).click();
     await shows(page, ".line.removed", /^kind: Secret$/);
@@ -93,6 +132,7 @@ const WALKS = {
     await page.getByRole("button", { name: "Show what fills it" }).click();
     await shows(page, "#usage .legend", /3 live keys/);
     await shows(page, "#usage-source", /Later changes are not counted/);
+    await shows(page, "#usage .notice code", /^etcd-backup-sidecar once --cluster kv /);
   },
 
   async file(page) {
@@ -119,7 +159,8 @@ const WALKS = {
   },
 
   async empty(page) {
-    await shows(page, "#notices", /holds no backup; check the store's URL/);
+    await shows(page, "#notices", /holds no backup of kv; check the store's URL/);
+    console.log(await page.locator("#notices code").first().innerText());
     assert(await page.locator("#timeline").isHidden());
   },
 };
@@ -162,7 +203,7 @@ async function dragAcross(page, selector) {
 
 /**
  * @param {Page} page
- * @param {"deleted" | "put-back" | "restore"} name
+ * @param {"deleted" | "put-back" | "put-back-key" | "restore"} name
  */
 async function copy(page, name) {
   await page.locator(`#${name} button`).click();
@@ -170,6 +211,25 @@ async function copy(page, name) {
   const copied = await page.evaluate(() => navigator.clipboard.readText());
   assert.equal(copied, await page.locator(`#${name} code`).innerText());
   console.log(copied);
+}
+
+/**
+ * Copies the command for the listed changes, and then prints every key in the list and below it.
+ * @param {Page} page
+ */
+async function copyWithKeys(page) {
+  await copy(page, "put-back");
+  const input = page.getByLabel("Prefix");
+  const prefixes = [await input.inputValue()];
+  for (const prefix of prefixes) {
+    await input.fill(prefix);
+    await input.press("Enter");
+    await page.locator("#key-list .total").waitFor();
+    for (const more of await page.locator("#key-list .more").all()) await more.click();
+    await page.locator("#key-list .total").waitFor();
+    for (const name of await page.locator("#key-list .key code").allInnerTexts()) console.log(prefix + name);
+    for (const name of await page.locator("#key-list .prefix code").allInnerTexts()) prefixes.push(prefix + name.slice(0, -1));
+  }
 }
 
 const [name = "", url = ""] = process.argv.slice(2);

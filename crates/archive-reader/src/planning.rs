@@ -4,6 +4,7 @@
 mod backup_alone;
 mod candidates;
 pub(crate) mod caveats;
+pub(crate) mod inherited;
 mod misleading_times;
 pub(crate) mod operator_selection;
 mod password_records;

@@ -2,6 +2,7 @@
 //! Callers show the answers as JSON or in a table.
 
 pub(crate) mod activity;
+pub(crate) mod bursts;
 pub(crate) mod changes;
 pub(crate) mod diff;
 pub(crate) mod gaps;

@@ -107,10 +107,11 @@ fn translated(verb: &str, words: &[String], scope: &[String]) -> Result<Translat
         }
     }
     // The UID belongs to the cluster's own name.
-    let is_other = ["--cluster", "--namespace", "--file"].iter().any(|flag| has(&command, flag));
+    let is_other = ["--cluster", "--namespace", "--uid"].iter().any(|flag| has(&command, flag));
     let is_wanted = |word: &&String| {
         let flag = word.split('=').next().unwrap_or_default();
-        !has(&command, flag) && !has(&command, "--file") && (flag != "--uid" || !is_other)
+        let is_about_uid = ["--uid", sidecar::WITH_ANCESTORS].contains(&flag);
+        !(has(&command, flag) || has(&command, "--file") || is_about_uid && is_other)
     };
     let scope: Vec<String> = scope.iter().filter(is_wanted).cloned().collect();
     let command =
@@ -139,6 +140,14 @@ mod tests {
         assert_eq!(line("keys", "--at 8").0, "keys --cluster=kv --namespace=shop --uid=u --at 8");
         assert_eq!(line("keys", "--uid old").0, "keys --cluster=kv --namespace=shop --uid old");
         assert_eq!(line("keys", "--cluster=other").0, "keys --namespace=shop --cluster=other");
+    }
+
+    #[test]
+    fn ancestors_are_read_unless_the_user_names_a_cluster() {
+        let scope = ["--uid=u".to_owned(), sidecar::WITH_ANCESTORS.to_owned()];
+        let command = |word: &str| translated("keys", &[word.into()], &scope).unwrap().command;
+        assert_eq!(command("--at=8"), ["keys", "--uid=u", "--with-ancestors", "--at=8"]);
+        assert_eq!(command("--uid=old"), ["keys", "--uid=old"]);
     }
 
     #[test]

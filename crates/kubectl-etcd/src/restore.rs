@@ -1,6 +1,5 @@
 //! `restore`: finds the data, shows what will change, asks, creates the manifest, and follows it.
 
-mod earlier;
 mod external;
 mod manifest;
 mod moment;

@@ -21,6 +21,7 @@ use crate::kubernetes::Kubernetes;
 use crate::streams::{self, Input, Reader};
 
 const PROGRAM: &str = "/usr/local/bin/etcd-backup-sidecar";
+pub(crate) const WITH_ANCESTORS: &str = "--with-ancestors";
 const CONTAINER: &str = "backup-sidecar";
 /// The sidecar is replaced after a change of its policy.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -200,6 +201,15 @@ pub(crate) async fn input(path: &Path) -> Result<Reader> {
 pub(crate) fn scope(cluster: &Cluster) -> [String; 3] {
     let (namespace, uid) = (cluster.namespace(), cluster.uid());
     scope_of(&cluster.name_any(), &namespace.unwrap_or_default(), &uid.unwrap_or_default())
+}
+
+/// Adds the flag with which a command follows the data back through the clusters that it came from, if there are any.
+pub(crate) fn with_ancestors(scope: &[String], cluster: &Cluster) -> Vec<String> {
+    let has_ancestors = cluster.status.as_ref().is_some_and(|status| {
+        let backups = status.backup_service_status.as_ref();
+        status.last_restore.is_some() || backups.is_some_and(|it| it.earlier_backups > 0)
+    });
+    scope.iter().cloned().chain(has_ancestors.then(|| WITH_ANCESTORS.to_owned())).collect()
 }
 
 pub(crate) fn scope_of(name: &str, namespace: &str, uid: &str) -> [String; 3] {

@@ -67,7 +67,9 @@ impl Target {
     /// The flags that select its backups.
     pub async fn scope(&self, kubernetes: &Kubernetes) -> Result<Vec<String>> {
         match self {
-            Self::Cluster(cluster) => Ok(sidecar::scope(cluster).into()),
+            Self::Cluster(cluster) => {
+                Ok(sidecar::with_ancestors(&sidecar::scope(cluster), cluster))
+            }
             Self::External(installation) => {
                 let sidecar = installation.sidecar(kubernetes).await?;
                 Ok(Box::pin(installation.scope(&sidecar)).await)

@@ -60,7 +60,7 @@ async fn a_key_that_changed_hands_is_named_and_can_be_left_out() {
     // A flaw in the later log is no reason to fail, or to be silent.
     logged.lose_first_piece();
     let message = run(&Target::new(), &[]).await;
-    assert!(message.contains("were not checked): /leased"), "{message}");
+    assert!(message.contains("were not checked)") && message.contains(": /leased;"), "{message}");
 }
 
 #[tokio::test]

@@ -75,6 +75,11 @@
 //! | `usage` | The totals and each group have the ledger's number of keys, and bytes that fit them. The figures add up, and the size of a file's database is the one that etcd sent |
 //! | `verify`, `keys`, `usage`, `fetch` and `run` on a file | Every packaging gives the snapshot's state. For a lost meta page, `Whole` also requires a refusal, or from `usage` a warning |
 //!
+//! # A mistake among other writes
+//!
+//! `Exact` requires that `history --summary` counts every deletion, and that `put-back --revert` gives each key that the
+//! revisions changed its earlier value. It must name the keys that it skips, and change no others.
+//!
 //! # Other warnings
 //!
 //! | Rule | Warning | It is required | It is forbidden |
@@ -137,6 +142,7 @@ mod reads;
 mod refusals;
 mod restores;
 mod retention;
+mod revert;
 mod secrets;
 mod seeding;
 mod selection;
@@ -277,6 +283,7 @@ async fn perform(world: &mut World, operation: &Operation) -> Result<bool> {
         Operation::Undo { how, request, at_rest, kill } => {
             world.undo(how, request, at_rest, kill).await
         }
+        Operation::Revert { how, salt, kill } => world.revert(how, salt, kill).await,
         Operation::GetSecret { request, index, at_rest } => {
             world.get_secret(request, index, at_rest).await
         }

@@ -4,8 +4,8 @@ use fastrand::Rng;
 
 use crate::plan::{
     Alarm, AtRest, Between, Bump, Condition, Config, Feature, FileChange, Form, Grouping, Harm,
-    Keys, Leased, Moment, Operation, Part, Plan, Racer, Reader, Reason, Request, Scope, Share,
-    Source, Stop, Style, Then, Undo, Victim, Which,
+    Keys, Leased, Moment, Operation, Part, Plan, Racer, Reader, Reason, Request, Revert, Scope,
+    Share, Source, Stop, Style, Then, Undo, Victim, Which,
 };
 
 const LENGTH: usize = 30;
@@ -24,8 +24,9 @@ const RESTORE_POINTS: [&str; 5] = ["workspace", "restoring", "restored", "marked
 /// How often an operation is chosen, and how it is made.
 type Kind = (u32, fn(&mut Generator) -> Operation);
 
-const ALWAYS: [Kind; 5] = [
+const ALWAYS: [Kind; 6] = [
     (8, Generator::write),
+    (1, Generator::revert),
     (4, Generator::back_up),
     (3, Generator::read),
     (3, Generator::restore),
@@ -392,6 +393,12 @@ impl Generator {
         let how = self.pick(&[At, Settle, Settle, Deleted, Deleted, Preview]);
         let kill = self.one_in(4);
         Operation::Undo { how, request: self.request(), at_rest: self.at_rest(), kill }
+    }
+
+    fn revert(&mut self) -> Operation {
+        let (only_shop, only_deletions) = (self.rng.bool(), self.rng.bool());
+        let how = Revert { only_shop, only_deletions, overwrite: self.one_in(4) };
+        Operation::Revert { how, salt: self.rng.u16(..), kill: self.one_in(6) }
     }
 
     fn get_secret(&mut self) -> Operation {

@@ -128,6 +128,13 @@ pub enum Operation {
         /// The command is killed after its first transaction, and repeated.
         kill: bool,
     },
+    /// Mixes a mistake into a writer's changes, and reverts its revisions.
+    Revert {
+        how: Revert,
+        salt: u16,
+        /// The command is killed after its first transaction, and repeated.
+        kill: bool,
+    },
     GetSecret {
         request: Request,
         index: u8,
@@ -458,6 +465,14 @@ pub enum Undo {
     Preview,
 }
 
+/// The flags of `put-back --revert`.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Revert {
+    pub only_shop: bool,
+    pub only_deletions: bool,
+    pub overwrite: bool,
+}
+
 impl Undo {
     pub fn finds_the_moment(self) -> bool {
         matches!(self, Self::Deleted | Self::Preview)
@@ -573,6 +588,7 @@ impl Operation {
                 | Self::CreateObjects { .. }
                 | Self::DeleteObject { .. }
                 | Self::Undo { .. }
+                | Self::Revert { .. }
                 | Self::Read { command: Reader::PutBack, .. }
                 | Self::Restore { then: Then::Continue { .. }, .. }
                 | Self::RestoreMembers { .. }

@@ -36,7 +36,8 @@ plans!(
     second_seed: "mixed-2",
     third_seed: "mixed-3",
     fourth_seed: "mixed-4",
-    objects_and_files: "objects-and-files"
+    objects_and_files: "objects-and-files",
+    reverted_mistakes: "revert"
 );
 
 /// Each command is held while the service merges the pieces that it has listed, and again while it prunes them.

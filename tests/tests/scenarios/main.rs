@@ -45,6 +45,7 @@ mod namespaces;
 mod nodes;
 mod operator;
 mod operator_upgrade;
+mod page;
 mod partition;
 mod patroni;
 mod plugin;

@@ -52,6 +52,7 @@ async fn rebuilt(sandbox: &Sandbox) -> Result<Site<'_>> {
     let cluster = site.create().await?;
     keys::fill(&cluster.client().await?, "fill/").await?;
     site.back_up_secrets(&cluster).await?;
+    let mistake = cluster.client().await?.put(b"mistake", b"before the loss").await?;
     let revision = site.put_and_copy(&cluster).await?;
     let clients = Clients::of(sandbox, &cluster).await?;
     let noted = site.noted_command().await?;
@@ -70,7 +71,24 @@ async fn rebuilt(sandbox: &Sandbox) -> Result<Site<'_>> {
     ensure!(said.contains(&format!("revision {revision} ")), "another revision: {said}");
     clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await?;
     site.run(&site.steps(MANUAL, "After the rebuild")?).await?;
+    sandbox
+        .feature("the history from before a rebuild", is_followed_back(sandbox, mistake))
+        .await?;
     Ok(site)
+}
+
+/// The revision `mistake` has created the key of that name before the loss.
+async fn is_followed_back(sandbox: &Sandbox, mistake: i64) -> Result<()> {
+    sandbox.plugin(&["backup", "kv"]).await?;
+    let history = sandbox.plugin(&["history", "kv", "mistake"]).await?;
+    ensure!(history.contains(&format!("\n{mistake} ")), "{history}");
+    let done =
+        sandbox.plugin(&["put-back", "kv", "--revert", &mistake.to_string(), "--yes"]).await?;
+    ensure!(done.contains("0 keys were written and 1 deleted"), "{done}");
+    sandbox.plugin(&["restore", "kv", "--at", &mistake.to_string(), "--yes"]).await?;
+    let client = sandbox.existing_cluster("kv").await?.as_root().client().await?;
+    ensure!(client.get(b"mistake").await?.is_some(), "another moment was restored");
+    Ok(())
 }
 
 /// With `production.yaml` as it is, and with the wait that `export` asks for.

@@ -55,6 +55,6 @@ pub(super) async fn gunzip(store: &Path) -> Result<f64> {
     Ok(cost::measure(&mut find).await?.seconds)
 }
 
-fn url(etcd: &Cluster) -> Result<&str> {
+pub(super) fn url(etcd: &Cluster) -> Result<&str> {
     Ok(&etcd.members.first().context("no member")?.place.client_url)
 }

@@ -1,5 +1,4 @@
-//! `cargo xtask bench history`: with a day of change log, how soon the page shows its chart, and what `history` of one
-//! key costs.
+//! `cargo xtask bench history`: with a day of change log, how soon the page shows its chart, and what `history` costs.
 
 pub(super) mod day;
 
@@ -56,6 +55,7 @@ struct Measured {
     visit: Visit,
     peak_mib: f64,
     history: Cost,
+    summary: Cost,
     /// Seconds to decompress the whole store.
     gunzip: f64,
 }
@@ -100,6 +100,9 @@ fn figures(all: &[Measured]) -> Vec<Figure> {
             .beside("gunzip of the store", gunzip()),
         figure("  CPU time", "s", None, |it| it.history.processor),
         figure("  peak memory", "MiB", Some(MOST_MIB), |it| it.history.peak_mib),
+        figure("history --summary (goal 2 ×)", "s", None, |it| it.summary.seconds)
+            .beside("gunzip of the store", gunzip()),
+        figure("  peak memory", "MiB", Some(100.0), |it| it.summary.peak_mib),
     ]
 }
 
@@ -128,6 +131,8 @@ async fn measure(programs: &Programs, folder: &Path) -> Result<Measured> {
     let gunzip = by_hand::gunzip(folder).await?;
     let mut history = sidecar(programs, folder, &["history", day::BUSY_KEY]);
     let history = cost::measure(history.stderr(Stdio::null())).await?;
+    let mut summary = sidecar(programs, folder, &["history", "--summary"]);
+    let summary = cost::measure(summary.stderr(Stdio::null())).await?;
     let (mut ui, begun) = (sidecar(programs, folder, &["ui"]), Instant::now());
     let mut ui = ui.stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true).spawn()?;
     let mut lines = BufReader::new(ui.stdout.take().context("`ui` has no output")?).lines();
@@ -137,5 +142,5 @@ async fn measure(programs: &Programs, folder: &Path) -> Result<Measured> {
     ensure!(ui.try_wait()?.is_none(), "`ui` has exited");
     let peak_mib =
         ui.id().and_then(|id| memory(id, "VmHWM:")).context("reading the memory of `ui`")?;
-    Ok(Measured { start, visit: serde_json::from_str(&visit)?, peak_mib, history, gunzip })
+    Ok(Measured { start, visit: serde_json::from_str(&visit)?, peak_mib, history, summary, gunzip })
 }

@@ -25,6 +25,7 @@ mod previous_backup;
 mod protection;
 mod rebuild;
 mod restore;
+mod revert;
 mod shared_memory;
 mod smallest;
 mod speed;
@@ -64,7 +65,9 @@ pub(crate) enum Bench {
     Keys(keys::Options),
     /// The time and memory of putting back a deleted Kubernetes namespace
     Undo(undo::Options),
-    /// With a day of change log: how soon the page shows its chart, and what `history` of one key costs
+    /// Reverting a mass deletion, beside a client that writes the same keys
+    Revert(revert::Options),
+    /// With a day of change log: how soon the page shows its chart, and what `history` costs
     History(history::Options),
     /// What a restore costs, beside `etcdutl snapshot restore`, and how long a cluster does not serve
     Restore(restore::Options),
@@ -118,6 +121,7 @@ impl Bench {
             Self::Age(options) => Box::pin(age::run(&options)).await?,
             Self::Keys(options) => Box::pin(keys::run(&options)).await?,
             Self::Undo(options) => Box::pin(undo::run(&options)).await?,
+            Self::Revert(options) => Box::pin(revert::run(&options)).await?,
             Self::History(options) => Box::pin(history::run(&options)).await?,
             Self::Restore(options) => Box::pin(restore::run(&options)).await?,
             Self::Rebuild(options) => Box::pin(rebuild::run(&options)).await?,

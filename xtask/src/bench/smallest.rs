@@ -24,6 +24,7 @@ const LINES: &[&str] = &[
     "age --runs=1 --seconds=1 --full-days=2",
     "keys --runs=1 --keys=10000",
     "undo --runs=1 --objects=10000",
+    "revert --runs=1 --keys=1000",
     "history --runs=1 --revisions=10000",
     "protection --runs=1 --megabytes=10 --minutes=1 --seconds=3",
     "fleet --clusters=10 --minutes=1",

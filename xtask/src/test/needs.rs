@@ -4,8 +4,10 @@
 
 use xtask_start::machine::{Machine, Need};
 
-const BROWSER: &[&str] =
-    &["binary(commands) and test(/^ui::/) and not test(/^ui::a_port_that_is_in_use/)"];
+const BROWSER: &[&str] = &[
+    "binary(commands) and test(/^ui::/) and not test(/^ui::a_port_that_is_in_use/)",
+    "binary(scenarios) and test(/^page::/)",
+];
 
 /// They call `testbed::alone`.
 const OWN_NETWORK: &str =

@@ -65,7 +65,7 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
         .into());
     }
     let (first, second) = tokio::try_join!(open_store(&from, keys.clone()), open_store(&to, keys))?;
-    let ScopeArgs { namespace, cluster, uid } = &args.scope;
+    let ScopeArgs { namespace, cluster, uid, .. } = &args.scope;
     let scope = Scope::new(namespace.as_deref(), cluster.as_deref(), uid.as_deref());
     let source = StoreSource::new(Arc::new(first.clone()), &from.to_string(), scope.clone());
     let (bar, mut done) = (Bar::new("copying", args.json), Summary::default());

@@ -117,7 +117,7 @@ async fn changes(opened: &Opened, target: Target, args: &ShowArgs) -> anyhow::Re
     let moment = |around: &[Around]| {
         serde_json::json!({
             "revision": plan.revision, "backup": plan.manifest.id, "time": plan.time, "inexact": plan.inexact,
-            "around": around
+            "uid": plan.archive.uid(), "around": around
         })
     };
     if args.around == 0 {

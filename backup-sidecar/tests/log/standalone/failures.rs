@@ -65,7 +65,7 @@ async fn it_writes_nothing_to_etcd_and_each_start_checks_for_changes() {
     assert_eq!(backups[0].id.revision(), revision);
     // Even an entry in etcd's raft log would cause another backup.
     Standalone::start(&scene, WITHOUT_LOG, &[]).await.stop().await;
-    assert_eq!(scene.backups().await.len(), backups.len());
+    assert_eq!(scene.backups().await[0].id, backups[0].id);
 }
 
 #[tokio::test]

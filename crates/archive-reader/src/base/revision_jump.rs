@@ -10,6 +10,11 @@ pub(crate) fn has_jumped(before: u64, after: u64) -> bool {
     after.saturating_sub(before) > REVISION_JUMP / 2
 }
 
+/// Whether a restore has skipped some of these revisions.
+pub fn may_have_jumped(revisions: &RangeInclusive<u64>) -> bool {
+    has_jumped(*revisions.start(), *revisions.end())
+}
+
 /// About how many writes have led to this revision.
 pub(crate) fn without_jumps(revision: u64) -> u64 {
     revision % REVISION_JUMP

@@ -11,6 +11,7 @@ use archive::listing::{catalogue::Committed, inventory::Usability};
 use archive::stores::Store;
 use futures::{StreamExt, TryStreamExt, stream};
 
+use super::ancestors::Ancestors;
 use crate::base::error::{Error, Result};
 use crate::inventory::backup::Backup;
 use crate::inventory::backup_order::newest_first;
@@ -33,13 +34,15 @@ pub struct Reader {
     /// Where the data of backups is read.
     pub(crate) data: Arc<dyn ArchiveSource>,
     known: Arc<Mutex<Known>>,
+    /// `None` if only the source is read.
+    pub(crate) ancestors: Option<Arc<Ancestors>>,
 }
 
 impl Reader {
     /// Makes no call yet.
     pub fn new(source: impl ArchiveSource + 'static) -> Self {
         let source: Arc<dyn ArchiveSource> = Arc::new(source);
-        Self { data: source.clone(), source, known: Arc::default() }
+        Self { data: source.clone(), source, known: Arc::default(), ancestors: None }
     }
 
     /// A reader of one archive, for callers that show no URLs.

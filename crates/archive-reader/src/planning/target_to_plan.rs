@@ -34,14 +34,8 @@ use crate::planning::unlogged;
 use crate::planning::warning::Code;
 
 impl Reader {
-    /// Finds the backup and the log pieces for a target. Reads no data of a backup. See [`RestorePlan::inexact`].
-    pub async fn plan(&self, target: Target) -> Result<RestorePlan> {
-        self.plan_in(None, target).await
-    }
-
-    /// Like [`Self::plan`], for a caller that knows the archive of the target's backup. Two archives may have
-    /// a backup of the same ID.
-    pub async fn plan_in(
+    /// Like [`Self::plan_in`], without the cluster's ancestors.
+    pub(crate) async fn own_plan(
         &self,
         archive: Option<&ArchivePath>,
         target: Target,

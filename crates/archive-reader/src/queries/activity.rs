@@ -7,11 +7,13 @@
 pub(crate) mod counted;
 pub(crate) mod histogram;
 
+use std::collections::HashSet;
 use std::ops::Range;
 
-use self::counted::{Counted, GrainCounts};
+use self::counted::{Counted, GrainCounts, MOST_LEASED};
 use self::histogram::{Buckets, Histogram};
 use super::gaps::{self, Gap, GapKind};
+use super::key_filter::hash;
 use super::outline::{History, Outline, Piece, Span, revision_count};
 use super::scan::Damage;
 
@@ -32,6 +34,8 @@ pub struct Activity {
     spans: Vec<ListedSpan>,
     gaps: Vec<Gap>,
     grain: i64,
+    /// See [`Counted::leased`].
+    leased: HashSet<u64>,
 }
 
 /// A span with its pieces, and with its counts once it was read.
@@ -66,7 +70,9 @@ impl Activity {
     }
 
     /// Ignores a span that an update has cut differently meanwhile.
-    pub fn add(&mut self, counted: Counted) {
+    pub fn add(&mut self, mut counted: Counted) {
+        let room = MOST_LEASED.saturating_sub(self.leased.len());
+        self.leased.extend(std::mem::take(&mut counted.leased).into_iter().take(room));
         if let Some(listed) = self.spans.iter_mut().find(|listed| listed.span == counted.span) {
             listed.counted = Some(counted);
         }
@@ -127,6 +133,11 @@ impl Activity {
             listed.counted.as_ref().is_none_or(|counted| counted.may_have_changed(key))
         };
         self.spans.iter().filter(may_have_key).map(|listed| listed.span.clone()).collect()
+    }
+
+    /// Whether a counted change has given the key a lease. The log does not say so for a deletion.
+    pub fn had_lease(&self, key: &[u8]) -> bool {
+        self.leased.contains(&hash(key))
     }
 
     fn counted_spans(&self) -> impl Iterator<Item = (&ListedSpan, &Counted)> {

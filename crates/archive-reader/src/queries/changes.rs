@@ -34,7 +34,8 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub(super) fn of(record: &Record) -> Self {
+    /// What a stored change did.
+    pub fn of(record: &Record) -> Self {
         match record.version {
             _ if record.is_deletion => Self::Deleted,
             1 => Self::Created,
@@ -68,7 +69,8 @@ pub struct Change {
 }
 
 impl Change {
-    pub(super) fn of(record: &Record, time: Option<Timestamp>) -> Self {
+    /// Describes a stored change.
+    pub fn of(record: &Record, time: Option<Timestamp>) -> Self {
         let change = Kind::of(record);
         Self { change, key: record.key.as_slice().into(), revision: record.mod_revision, time }
     }

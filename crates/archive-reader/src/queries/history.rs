@@ -6,9 +6,10 @@ use std::path::Path;
 use archive::choosing::timeline::{Snapshot, Timeline};
 use archive::formats::layout::ArchivePath;
 use archive::formats::log::{self, Run};
+use jiff::Timestamp;
+use snapshot::Record;
 use tokio::sync::mpsc::Sender;
 
-use super::changes::Change;
 use super::keyspace::Keyspace;
 use super::scan::Wanted;
 use crate::base::cluster_name::one_cluster;
@@ -16,9 +17,13 @@ use crate::base::error::{Error, Result, blocking};
 use crate::base::key::Selection;
 use crate::base::revision_jump::{has_jumped, never_existed};
 use crate::listing::reader::Reader;
+use crate::planning::inherited::Bounded;
 use crate::planning::restore_plan::{RestorePlan, Target};
 use crate::restoring::database::destination::Destination;
 use crate::sources::{OnProgress, Row};
+
+/// The bytes of changes that are sent together. Waking the receiver for each change would take longer than reading it.
+const BATCH_SIZE: usize = 64 << 10;
 
 /// What [`Reader::history`] reports, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,8 +35,8 @@ pub enum Event {
         /// The revisions that are read from it.
         revisions: RangeInclusive<u64>,
     },
-    /// A change of a selected key.
-    Change(Change),
+    /// Changes of the selected keys without their values, each with its time if the change log has it.
+    Changes(Vec<(Record, Option<Timestamp>)>),
     /// etcd had compacted these revisions before the backup, and no log has them. Only the changes that were still the
     /// last of their key are known, and no deletions.
     Compacted(RangeInclusive<u64>),
@@ -65,9 +70,14 @@ impl Reader {
         let rows = self.rows().await?;
         one_cluster(rows.iter().map(Row::archive))?;
         let catalog = self.describe_all(rows).await?;
-        let histories = in_order(&self.histories(&catalog).await?, to);
+        let own = in_order(&self.histories(&catalog).await?, to);
+        let mut bounds = from.iter().chain(&to);
+        let starts_in_own = from.is_some() && bounds.all(|plan| self.source.selects(&plan.archive));
+        let mut histories =
+            if starts_in_own { Vec::new() } else { Box::pin(self.inherited_histories()).await? };
+        histories.extend(own.into_iter().filter_map(|it| Bounded::whole(it, &catalog)));
         let place = |plan: &RestorePlan| {
-            let index = histories.iter().position(|history| has_backup(history, plan));
+            let index = histories.iter().position(|history| has_backup(&history.timeline, plan));
             let damaged =
                 || format!("backup {} is damaged; run `list` for details", plan.manifest.id);
             index.map(|index| (index, plan.revision)).ok_or_else(|| Error::NoBackup(damaged()))
@@ -81,7 +91,7 @@ impl Reader {
         if histories.is_empty() {
             return Err(Error::NoBackup(format!("{} has no undamaged backup", self.source.name())));
         }
-        let has_log = |history: &Timeline| log_start(runs(history), 0).is_some();
+        let has_log = |history: &Bounded| log_start(runs(&history.timeline), 0).is_some();
         let oldest =
             start.map_or_else(|| histories.iter().position(has_log), |(index, _)| Some(index));
         let newest = end.map_or(usize::MAX, |(index, _)| index);
@@ -89,18 +99,16 @@ impl Reader {
         let oldest = oldest.filter(|oldest| *oldest <= newest).unwrap_or(0);
         let shown =
             || histories.iter().enumerate().filter(|(it, _)| (oldest..=newest).contains(it));
-        let ends: Vec<_> = shown().map(|(_, history)| last_revision(history)).collect();
-        for (index, history) in shown() {
+        let ends: Vec<_> =
+            shown().map(|(_, it)| last_revision(&it.timeline).min(it.last)).collect();
+        for (index, Bounded { archive, timeline: history, last }) in shown() {
             let revision =
                 |place: Option<(usize, u64)>| place.filter(|it| it.0 == index).map(|it| it.1);
-            let Some(first) = history.snapshots.first() else { continue };
-            let own = catalog.backups.iter().find(|backup| backup.archive.uid() == first.uid);
-            let Some(archive) = own.map(|backup| &backup.archive) else { continue };
             if index > oldest {
                 events.send(Event::Restored).await.map_err(|_| closed())?;
             }
             let inherited = inherited(history, &ends);
-            for mut part in parts(history, revision(start), revision(end).unwrap_or(u64::MAX)) {
+            for mut part in parts(history, revision(start), revision(end).unwrap_or(*last)) {
                 if let Part::Backup(_, revisions) = &mut part {
                     *revisions = (inherited + 1).max(*revisions.start())..=*revisions.end();
                 }
@@ -129,8 +137,8 @@ impl Reader {
         to: &Destination<'_>,
         events: &Sender<Event>,
     ) -> Result<()> {
-        let (selection, sender) = (selection.clone(), events.clone());
-        let emit = move |change| sender.blocking_send(Event::Change(change)).map_err(|_| closed());
+        let selection = selection.clone();
+        let mut batch = Batch { changes: Vec::new(), size: 0, events: events.clone() };
         let send = |event| async move { events.send(event).await.map_err(|_| closed()) };
         match part {
             Part::Lost(revisions) => {
@@ -146,8 +154,12 @@ impl Reader {
                 send(Event::Reading { source, revisions: revisions.clone() }).await?;
                 let scan = self.scan(archive, etcd, runs(history), revisions, to.folder).await?;
                 let wanted = Wanted { selection, with_values: false };
-                let emit = move |record, time| emit(Change::of(&record, Some(time)));
-                for damage in blocking(move || scan.run(&wanted, emit)).await?? {
+                let reading = blocking(move || {
+                    let damaged =
+                        scan.run(&wanted, |record, time| batch.add(record, Some(time)))?;
+                    batch.send().map(|()| damaged)
+                });
+                for damage in reading.await?? {
                     send(Event::Damaged(damage.problem)).await?;
                 }
                 Ok(())
@@ -163,16 +175,39 @@ impl Reader {
                 let committed = self.source.manifest(archive, snapshot.id).await?;
                 let mut plan = RestorePlan::alone(Target::default(), archive.clone(), committed);
                 let file = self.write_database(&mut plan, to).await?;
-                let visit = move |record: snapshot::Record| {
-                    if revisions.contains(&record.mod_revision) {
-                        emit(Change::of(&record, None))
-                    } else {
-                        Ok(())
-                    }
-                };
-                blocking(move || Keyspace::open(&file)?.records(&selection, visit)).await?
+                blocking(move || {
+                    Keyspace::open(&file)?.records(&selection, |record| {
+                        if !revisions.contains(&record.mod_revision) {
+                            return Ok(());
+                        }
+                        batch.add(Record { value: Vec::new(), ..record }, None)
+                    })?;
+                    batch.send()
+                })
+                .await?
             }
         }
+    }
+}
+
+/// The changes that are not sent yet. All methods block.
+struct Batch {
+    changes: Vec<(Record, Option<Timestamp>)>,
+    size: usize,
+    events: Sender<Event>,
+}
+
+impl Batch {
+    fn add(&mut self, record: Record, time: Option<Timestamp>) -> Result<()> {
+        self.size += size_of::<Record>() + record.key.len();
+        self.changes.push((record, time));
+        if self.size < BATCH_SIZE { Ok(()) } else { self.send() }
+    }
+
+    fn send(&mut self) -> Result<()> {
+        self.size = 0;
+        let changes = Event::Changes(std::mem::take(&mut self.changes));
+        self.events.blocking_send(changes).map_err(|_| closed())
     }
 }
 
@@ -213,10 +248,10 @@ pub(super) fn runs(history: &Timeline) -> &[Run] {
     history.logs.first().map_or(&[], |log| &log.runs)
 }
 
-/// The revisions that the change log has, oldest first.
-pub(super) fn logged(history: &Timeline) -> Vec<RangeInclusive<u64>> {
+/// The revisions up to `last` that the change log has, oldest first.
+pub(super) fn logged(history: &Timeline, last: u64) -> Vec<RangeInclusive<u64>> {
     let of_log = |part| if let Part::Log(revisions) = part { Some(revisions) } else { None };
-    parts(history, None, u64::MAX).into_iter().filter_map(of_log).collect()
+    parts(history, None, last).into_iter().filter_map(of_log).collect()
 }
 
 /// The first revision after `after` that a piece has.

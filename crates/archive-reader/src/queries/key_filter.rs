@@ -6,6 +6,13 @@ use std::hash::{DefaultHasher, Hasher};
 const MOST_BYTES: usize = 32 << 10;
 const LEAST_BYTES: usize = 1 << 10;
 
+/// Stands for a key in memory, whatever its length.
+pub(super) fn hash(key: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(key);
+    hasher.finish()
+}
+
 /// A Bloom filter with one hash function.
 #[derive(Debug)]
 pub(super) struct KeyFilter(Vec<u8>);
@@ -30,9 +37,7 @@ impl KeyFilter {
     }
 
     fn place(&self, key: &[u8]) -> (usize, u8) {
-        let mut hasher = DefaultHasher::new();
-        hasher.write(key);
-        let [bit, high, middle, low, ..] = hasher.finish().to_le_bytes();
+        let [bit, high, middle, low, ..] = hash(key).to_le_bytes();
         let index = usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
         (index % self.0.len(), 1 << (bit % 8))
     }

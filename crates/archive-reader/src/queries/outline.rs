@@ -12,7 +12,7 @@ use archive::formats::layout::ArchivePath;
 use archive::formats::log::{self, Run, Step};
 use archive::formats::manifest::EtcdId;
 use jiff::Timestamp;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use snapshot::Record;
 
 use super::history::{logged, runs};
@@ -21,6 +21,7 @@ use crate::base::cluster_name::one_cluster;
 use crate::base::error::{Error, Result, blocking};
 use crate::inventory::catalog::Catalog;
 use crate::listing::reader::Reader;
+use crate::planning::inherited::Bounded;
 use crate::planning::restore_plan::Target;
 use crate::sources::Row;
 
@@ -36,7 +37,7 @@ pub struct Outline {
 }
 
 /// A revision in one history. After a restore, a revision number alone may stand for two changes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Point {
     /// The name of the history, which stays the same in later outlines.
     pub history: String,
@@ -116,8 +117,8 @@ impl Reader {
             }
             timeline => timeline?,
         };
-        let histories = timeline.by_history().into_iter();
-        let mut histories: Vec<_> = histories.filter_map(|it| History::new(it, &catalog)).collect();
+        let own = timeline.by_history().into_iter().filter_map(|it| Bounded::whole(it, &catalog));
+        let mut histories: Vec<_> = own.filter_map(History::new).collect();
         histories.sort_by_key(History::start);
         let stored = timeline.logs.iter().flat_map(|log| &log.runs);
         let shown = histories.iter().flat_map(History::runs);
@@ -126,6 +127,14 @@ impl Reader {
             let problem = "a part of the change log is not shown, because it belongs to no usable backup; run \
                            `list` for details";
             warnings.push(problem.to_owned());
+        }
+        match Box::pin(self.inherited_histories()).await {
+            Ok(earlier) => {
+                drop(histories.splice(..0, earlier.into_iter().filter_map(History::new)));
+            }
+            Err(error) => {
+                warnings.push(format!("the time before the restore is not shown: {error}"));
+            }
         }
         Ok(Outline { catalog, warnings, histories })
     }
@@ -197,17 +206,16 @@ impl Outline {
 }
 
 impl History {
-    pub fn new(timeline: Timeline, catalog: &Catalog) -> Option<Self> {
-        let first = timeline.snapshots.first()?;
-        let archive = catalog.archives().into_iter().find(|it| it.uid() == first.uid)?;
-        Some(Self::of(archive, first.etcd_cluster?, timeline))
+    pub fn new(history: Bounded) -> Option<Self> {
+        let etcd = history.timeline.snapshots.first()?.etcd_cluster?;
+        Some(Self::of(history, etcd))
     }
 
-    pub fn of(archive: ArchivePath, etcd: EtcdId, timeline: Timeline) -> Self {
+    pub fn of(Bounded { archive, timeline, last }: Bounded, etcd: EtcdId) -> Self {
         let begins = |run: &&Run| run.info.as_ref().is_some_and(|info| info.is_other_history);
         let run = runs(&timeline).iter().find(begins).map(|run| run.id.to_string());
         let name = format!("{}/{}/{}", archive.uid(), String::from(etcd), run.unwrap_or_default());
-        let stretches = logged(&timeline).iter().map(|it| pieces(&timeline, it)).collect();
+        let stretches = logged(&timeline, last).iter().map(|it| pieces(&timeline, it)).collect();
         Self { name, archive, etcd, timeline, stretches }
     }
 
@@ -322,7 +330,8 @@ pub(super) mod fixture {
         };
         let logs = vec![Log::new("uid".into(), runs.iter().map(run).collect())];
         let timeline = Timeline { snapshots: backups.iter().rev().map(snapshot).collect(), logs };
-        let history = History::of(ArchivePath::new("_", "kv", "uid").unwrap(), EtcdId(1), timeline);
+        let archive = ArchivePath::new("_", "kv", "uid").unwrap();
+        let history = History::of(Bounded { archive, timeline, last: u64::MAX }, EtcdId(1));
         Outline { catalog: Catalog::default(), warnings: Vec::new(), histories: vec![history] }
     }
 }

@@ -16,6 +16,8 @@ pub(super) struct Moment {
     pub revision: i64,
     /// The backup from which a restore starts.
     pub backup: Option<String>,
+    /// The UID of the cluster that has that backup.
+    pub uid: Option<String>,
     time: Option<Timestamp>,
     inexact: Option<String>,
 }

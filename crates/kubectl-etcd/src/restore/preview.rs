@@ -1,11 +1,8 @@
 //! Shows how the data of a restore differs from the running cluster.
 
-use std::fmt;
-
 use anyhow::Result;
 use api::resources::Cluster;
-use serde::de::{SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 
 use crate::kubernetes::Kubernetes;
 use crate::output;
@@ -13,26 +10,18 @@ use crate::restore::source::Source;
 use crate::restore::users;
 use crate::sidecar::Sidecar;
 
-const SHOWN: usize = 15;
-
-/// What `put-back` prints without `--yes`.
+/// What `put-back` prints without `--yes`. Its list of keys is skipped, because a database can have millions.
 #[derive(Deserialize)]
 struct Preview {
-    changes: Changes,
+    prefixes: Vec<Counts>,
 }
 
 #[derive(Deserialize)]
-struct Change {
-    change: String,
-    key: String,
-}
-
-/// The first changes, and the number of all. A database can have millions.
-#[derive(Default)]
-struct Changes {
-    first: Vec<Change>,
-    writes: usize,
-    deletions: usize,
+struct Counts {
+    created: u64,
+    changed: u64,
+    deleted: u64,
+    prefix: String,
 }
 
 /// Returns whether the preview is complete. A restore is still possible if it is not.
@@ -52,10 +41,10 @@ pub(super) async fn show(kubernetes: &Kubernetes, cluster: &Cluster, source: &So
     keys.is_ok() && users.is_ok()
 }
 
-async fn compare(kubernetes: &Kubernetes, cluster: &Cluster, source: &Source) -> Result<Changes> {
+async fn compare(kubernetes: &Kubernetes, cluster: &Cluster, source: &Source) -> Result<Preview> {
     let sidecar = Sidecar::of(kubernetes, cluster).await?;
     let every_key = "put-back --prefix= --json --skip-leased=false --settle=false --strict=false";
-    Ok(source.read::<Preview>(&sidecar, every_key).await?.changes)
+    source.read(&sidecar, every_key).await
 }
 
 async fn compare_users(
@@ -68,43 +57,33 @@ async fn compare_users(
     Ok(users::lines("Users and roles that will change:", &before, &after))
 }
 
-impl Changes {
+impl Preview {
     fn lines(&self) -> Vec<String> {
-        let (writes, deletions) = (self.writes, self.deletions);
-        if writes + deletions == 0 {
+        if self.prefixes.is_empty() {
             return vec!["No key differs from the running cluster.".into()];
         }
-        let mut lines = vec![format!(
+        let writes: u64 = self.prefixes.iter().map(|it| it.created + it.changed).sum();
+        let deletions: u64 = self.prefixes.iter().map(|it| it.deleted).sum();
+        let changes = |it: &Counts| {
+            let counts = [(it.created, "create"), (it.changed, "change"), (it.deleted, "delete")];
+            let parts = counts
+                .iter()
+                .filter(|it| it.0 > 0)
+                .map(|(count, verb)| format!("{count} to {verb}"));
+            parts.collect::<Vec<_>>().join(", ")
+        };
+        let width = self.prefixes.iter().map(|it| changes(it).len()).max().unwrap_or_default();
+        let row = |it: &Counts| {
+            format!(
+                "  {:<width$}  {}",
+                changes(it),
+                if it.prefix.is_empty() { "''" } else { &it.prefix }
+            )
+        };
+        let total = format!(
             "Keys that get their earlier value: {writes}. Keys that are deleted: {deletions}."
-        )];
-        lines.extend(self.first.iter().map(|it| format!("  {:<6}  {}", it.change, it.key)));
-        let more = writes + deletions - self.first.len();
-        lines.extend((more > 0).then(|| format!("  and {more} more")));
-        lines
-    }
-}
-
-impl<'de> Deserialize<'de> for Changes {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Self::default())
-    }
-}
-
-impl<'de> Visitor<'de> for Changes {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list of changes")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(mut self, mut all: A) -> Result<Self, A::Error> {
-        while let Some(one) = all.next_element::<Change>()? {
-            *(if one.change == "delete" { &mut self.deletions } else { &mut self.writes }) += 1;
-            if self.first.len() < SHOWN {
-                self.first.push(one);
-            }
-        }
-        Ok(self)
+        );
+        [total].into_iter().chain(self.prefixes.iter().map(row)).collect()
     }
 }
 
@@ -115,16 +94,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_changes_are_counted_and_the_first_are_listed() {
-        let change = |n: u32| json!({"change": if n < 3 { "delete" } else { "write" }, "key": format!("/k{n}")});
-        let all: Vec<_> = (0..100).map(change).collect();
-        let lines =
-            serde_json::from_value::<Preview>(json!({"changes": all})).unwrap().changes.lines();
-        assert_eq!(
-            lines.first().unwrap(),
-            "Keys that get their earlier value: 97. Keys that are deleted: 3."
-        );
-        assert_eq!(lines.get(1).unwrap(), "  delete  /k0");
-        assert_eq!((lines.len(), lines.last().unwrap().as_str()), (17, "  and 85 more"));
+    fn the_changes_are_counted_by_prefix() {
+        let preview = json!({"changes": [{"key": "/a"}], "prefixes": [
+            {"created": 400, "changed": 0, "deleted": 0, "prefix": "/routes/"},
+            {"created": 0, "changed": 7, "deleted": 3, "prefix": ""},
+        ]});
+        let expected = [
+            "Keys that get their earlier value: 407. Keys that are deleted: 3.",
+            "  400 to create             /routes/",
+            "  7 to change, 3 to delete  ''",
+        ];
+        assert_eq!(serde_json::from_value::<Preview>(preview).unwrap().lines(), expected);
     }
 }

@@ -11,11 +11,10 @@ use kube::ResourceExt;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::earlier;
 use super::moment::Moment;
 use crate::args::RestoreArgs;
 use crate::kubernetes::Kubernetes;
-use crate::sidecar::{self, Exited, Sidecar};
+use crate::sidecar::{self, Sidecar};
 use crate::streams::Input;
 use crate::{deltas, output};
 
@@ -123,16 +122,14 @@ impl Source {
         args: &RestoreArgs,
     ) -> Result<Self> {
         let sidecar = Sidecar::of(kubernetes, cluster).await?;
-        let moment = Box::pin(Moment::find(&sidecar, scope, backup, args)).await;
-        let moment = moment.inspect_err(|error| {
-            if let Some(advice) = earlier::advice(cluster).filter(|_| error.is::<Exited>()) {
-                output::note(&advice);
-            }
-        })?;
+        let followed = sidecar::with_ancestors(scope, cluster);
+        let scope = if args.uid.is_some() { scope } else { &followed };
+        let moment = Box::pin(Moment::find(&sidecar, scope, backup, args)).await?;
         let (revision, description) = (moment.revision, moment.to_string());
         let mut flags = [scope, &[format!("--at={revision}")]].concat();
         let plain = [&["show", "--around=0", "--json"].map(str::to_owned), &flags[..]].concat();
         let is_copied = args.uid.is_some()
+            || moment.uid.is_some_and(|uid| Some(uid) != cluster.uid())
             || args.at.is_some() && backup.is_some()
             // Another history may have the same revision, and so may a backup with other users.
             || args.at.as_deref().is_none_or(is_backup_id)

@@ -151,7 +151,7 @@ async fn a_dry_run_compares_every_key_or_fails() {
     assert!(code == 1 && output.contains("error: the preview is incomplete"), "{output}");
 
     let all = "exec put-back --skip-leased=false --settle=false --strict=false";
-    mock.prepare(all, 0, &json!({"changes": []}));
+    mock.prepare(all, 0, &json!({"prefixes": []}));
     for flag in ["", "--skip-leased"] {
         let (code, output) = mock.run(&format!("restore kv --at 5 --dry-run {flag}")).await;
         assert!(code == 0 && output.contains("No key differs"), "{output}");

@@ -1,5 +1,6 @@
 //! Reads one span of the change log, and counts its writes and deletes.
 
+use std::collections::HashSet;
 use std::path::Path;
 
 use jiff::Timestamp;
@@ -7,9 +8,12 @@ use snapshot::Record;
 
 use crate::base::error::Result;
 use crate::listing::reader::Reader;
-use crate::queries::key_filter::KeyFilter;
+use crate::queries::key_filter::{KeyFilter, hash};
 use crate::queries::outline::{Outline, Span, revision_count};
 use crate::queries::scan::{Damage, Wanted};
+
+/// The keys with leases that are remembered, in about 2 MB.
+pub(super) const MOST_LEASED: usize = 200_000;
 
 /// The counts of one span.
 #[derive(Debug)]
@@ -20,6 +24,8 @@ pub struct Counted {
     pub(super) grains: Vec<GrainCounts>,
     keys: KeyFilter,
     pub(super) damaged: Vec<Damage>,
+    /// The hashes of the keys that were written with a lease.
+    pub(super) leased: HashSet<u64>,
 }
 
 /// The changes in the grain that begins at `second`.
@@ -55,11 +61,21 @@ impl Reader {
 impl Counted {
     pub(super) fn new(span: Span, grain: i64) -> Self {
         let keys = KeyFilter::for_revisions(revision_count(&span.revisions));
-        Self { span, grain: grain.max(1), grains: Vec::new(), keys, damaged: Vec::new() }
+        Self {
+            span,
+            grain: grain.max(1),
+            grains: Vec::new(),
+            keys,
+            damaged: Vec::new(),
+            leased: HashSet::new(),
+        }
     }
 
     pub(super) fn add(&mut self, record: &Record, time: Timestamp) {
         self.keys.insert(&record.key);
+        if record.lease != 0 && self.leased.len() < MOST_LEASED {
+            self.leased.insert(hash(&record.key));
+        }
         let second = time.as_second() - time.as_second().rem_euclid(self.grain);
         // If the clock was set back, the changes stay in their order.
         if self.grains.last().is_none_or(|grain| grain.second < second) {
