@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { Chart, end, gridFor } from "./chart.js";
 import { Panel, button, byId, element, fill, notice, press } from "./dom.js";
-import { DAY, HOUR, MINUTE, clock, counted, duration, number, period, sentence, time } from "./format.js";
+import { DAY, HOUR, MINUTE, clock, counted, duration, period, sentence, time } from "./format.js";
 
 /**
  * @import { Activity, Backup, Gap, Overview, Period } from "./api.js"
