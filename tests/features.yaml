@@ -255,6 +255,8 @@
     - backup-sidecar/src/flags/user.rs
     - operator/src/apply/authentication.rs
     - operator/src/apply/authentication
+    - operator/src/apply/users.rs
+    - operator/src/apply/users
     - operator/src/certificates
     - operator/src/resources/certificates.rs
     - operator/src/spec/certificate_names.rs
@@ -265,6 +267,9 @@
     TLS.auto: tls::with_auto_applications_connect_others_are_refused_and_the_cluster_recovers
     TLS.static: tls::self_signed::everything_is_encrypted_with_self_signed_certificates
     the JSON API, and users after a restore: in_place::kubernetes::an_api_server_gets_its_objects_back_and_patroni_keeps_its_narrow_access
+    declared users: rebuild::tenants::tenants_stay_apart_and_locked_out_through_every_kind_of_restore
+    rotate: rebuild::tenants::tenants_stay_apart_and_locked_out_through_every_kind_of_restore
+    a new client CA: rebuild::tenants::tenants_stay_apart_and_locked_out_through_every_kind_of_restore
     certificate rotation: tls::rotation::members_present_certificates_of_new_cas_without_a_failed_write
     authentication, the connection Secret and outside clients: tls::with_auto_applications_connect_others_are_refused_and_the_cluster_recovers
 

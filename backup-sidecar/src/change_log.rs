@@ -70,6 +70,7 @@ pub(crate) use merge::MERGED_SIZE;
 pub(crate) use queue::Limits;
 pub(crate) use snapshots::BackupRequests;
 pub(crate) use state::{LastPiece, LogStatus, Stage, State};
+pub(crate) use users::watch_without_log;
 
 /// Capacity of the channel to the packer.
 const EVENTS: usize = 8;

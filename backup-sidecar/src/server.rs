@@ -28,6 +28,7 @@ pub(crate) mod standalone;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod users_backup;
 mod write_timeout;
 
 use std::net::SocketAddr;
@@ -38,6 +39,7 @@ use std::time::Duration;
 use ::api::names::ports;
 use ::api::sidecar_protocol::paths;
 use anyhow::{Context, bail};
+use archive::formats::layout::ArchivePath;
 use futures::future::OptionFuture;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -133,6 +135,8 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         settings.log_policy();
     }
     let log = settings.log(&backup).map(|log| (log, settings.config.policy.change_log.is_none()));
+    let users = is_scheduled
+        .then(|| ((backup.members.clone(), backup.cluster_info.clone()), settings.archive.clone()));
     let handover = Handover::of(&settings.config).filter(|_| is_in_pod);
     let live = (!args.read_only).then(|| LiveEtcd::from(&backup));
     let copy_runner = Arc::new(EtcdBackup { lock: protection.copy_lock(), ..backup.clone() });
@@ -143,8 +147,18 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     let spread = Spread::new(args.spread.unwrap_or_default(), &settings.config.cluster.uid);
     let client = settings.client.take();
     let context = settings.into_context(protection.keys.clone(), spread, runner, metrics);
-    let parts =
-        Parts { log, handover, protection, secrets, spec, copy_runner, live, client, announced };
+    let parts = Parts {
+        log,
+        users,
+        handover,
+        protection,
+        secrets,
+        spec,
+        copy_runner,
+        live,
+        client,
+        announced,
+    };
     Box::pin(serve(&args, context, parts, registry, stop)).await
 }
 
@@ -175,6 +189,8 @@ fn secret_watch(
 struct Parts {
     /// With whether it is only the default.
     log: Option<(change_log::Settings, bool)>,
+    /// The etcd whose users are watched if there is no log, and its archive.
+    users: Option<((EtcdConnection, ClusterInfoSource), ArchivePath)>,
     handover: Option<Handover>,
     protection: Protection,
     secrets: Option<SecretWatch>,
@@ -189,7 +205,7 @@ struct Parts {
 async fn serve(
     args: &Options,
     context: SchedulerContext,
-    Parts { log, handover, protection, secrets, spec, copy_runner, live, client, announced }: Parts,
+    Parts { log, users, handover, protection, secrets, spec, copy_runner, live, client, announced }: Parts,
     mut registry: telemetry::Metrics,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -217,6 +233,8 @@ async fn serve(
         shared.log.is_default = is_default;
         log_task::run(work, settings, shared.clone(), send.clone())
     });
+    let watching_users = users
+        .map(|(etcd, archive)| log_task::watch_users(etcd, archive, shared.clone(), send.clone()));
     let protecting = protection.start(&shared, send.clone(), registry.registry());
     let limits = Limits::default();
     let ready = shared.ready.clone();
@@ -242,9 +260,10 @@ async fn serve(
     let [api, probes] = addresses;
     tracing::info!(%api, health = %probes, "serving");
     let work = async {
-        match writing {
-            Some(writing) => writing.await,
-            None => std::future::pending().await,
+        match (writing, watching_users) {
+            (Some(writing), _) => writing.await,
+            (None, Some(watching)) => Box::pin(watching).await,
+            (None, None) => std::future::pending().await,
         }
     };
     // The operator reads the Secret only every five minutes.

@@ -235,9 +235,7 @@ spec:
                 - message: "tls and auth need mode Copy: members that join a running etcd use spec.TLS.static and spec.auth"
                   rule: "!has(self.tls) && !has(self.auth) || has(self.mode) && self.mode == 'Copy'"
               auth:
-                description: >-
-                  Authentication in etcd, and the etcd user of the operator and the backup
-                  sidecar.
+                description: Authentication in etcd, and its users.
                 properties:
                   enabled:
                     description: |-
@@ -259,7 +257,72 @@ spec:
                     x-kubernetes-validations:
                     - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                       rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                  users:
+                    description: |-
+                      The users of applications, at most 250. Each gets the Secret CLUSTER-user-NAME, with the keys of CLUSTER-connection. Needs enabled: true.
+
+                      The operator corrects their permissions and passwords, also after a restore. If you remove an entry, it deletes the user and its Secret. An entry named CLUSTER-client sets the permissions of the user in CLUSTER-connection, which stay if you remove that entry.
+                    items:
+                      description: A user of etcd, and the keys that it may use.
+                      properties:
+                        name:
+                          description: >-
+                            Its name. In etcd it gets a suffix when it is rotated, or removed and added
+                            again.
+                          maxLength: 55
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              a user's name must be lower-case letters, digits and dashes, with no dash at
+                              either end, such as team-blue
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                          - message: "root cannot be declared, because the operator needs it: choose another name"
+                            rule: self != 'root'
+                        read:
+                          description: The prefixes of the keys that it may only read.
+                          items:
+                            maxLength: 200
+                            type: string
+                          maxItems: 32
+                          type: array
+                          x-kubernetes-validations:
+                          - message: "a prefix must not be empty, begin or end with a space, or contain control characters: write one such as /blue/"
+                            rule: >-
+                              self.all(prefix, prefix != '' && prefix == prefix.trim() &&
+                              !prefix.matches('[[:cntrl:]]'))
+                          - message: "a prefix is not a pattern: remove the * at its end"
+                            rule: self.all(prefix, !prefix.endsWith('*'))
+                        readWrite:
+                          description: >-
+                            The prefixes of the keys that it may read and write. All users together may
+                            have 1000 prefixes.
+                          items:
+                            maxLength: 200
+                            type: string
+                          maxItems: 32
+                          type: array
+                          x-kubernetes-validations:
+                          - message: "a prefix must not be empty, begin or end with a space, or contain control characters: write one such as /blue/"
+                            rule: >-
+                              self.all(prefix, prefix != '' && prefix == prefix.trim() &&
+                              !prefix.matches('[[:cntrl:]]'))
+                          - message: "a prefix is not a pattern: remove the * at its end"
+                            rule: self.all(prefix, !prefix.endsWith('*'))
+                      required:
+                      - name
+                      type: object
+                    maxItems: 250
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                    x-kubernetes-validations:
+                    - message: "auth.users may have at most 1000 prefixes in all: use fewer and shorter ones"
+                      rule: "self.map(user, (has(user.read) ? user.read.size() : 0) + (has(user.readWrite) ? user.readWrite.size() : 0)).sum() <= 1000"
                 type: object
+                x-kubernetes-validations:
+                - message: "auth.users needs auth.enabled: true; all clients must then log in, so give them the Secret CLUSTER-connection first"
+                  rule: "!has(self.users) || self.users.size() == 0 || has(self.enabled) && self.enabled"
               backup:
                 description: |-
                   The backup policy. If unset, no backups are taken, and existing ones stay. The condition BackupHealthy reports the state of backups.
@@ -316,7 +379,7 @@ spec:
 
                       The log takes a new cluster's first backup; if it has not started after five seconds, the schedule does. It also takes one after a recovery or a restore, with the reason on-demand, and new writes can be restored once that is stored. Without a log, a restore takes a backup too, but a recovery waits for the schedule.
 
-                      The log does not record users and roles. The sidecar notices a change to them within ten seconds and takes a backup: at most one in five minutes, but at once when authentication is turned on. That backup is used for the revisions since the change, unless it would drop passwords. The first backup with authentication stays as long as the log.
+                      The log does not record users and roles, so a change to them causes a backup. That backup is used for the revisions since the change, unless it would drop passwords. The first backup with authentication stays as long as the log.
                     properties:
                       enabled:
                         description: "False turns the change log off. Default: true."
@@ -4124,6 +4187,12 @@ spec:
               records:
                 description: What the operator remembers for its own decisions.
                 properties:
+                  authRevision:
+                    description: >-
+                      The revision of etcd's users and roles that the backup sidecar has last seen
+                      since the last restore.
+                    format: int64
+                    type: integer
                   backupFailure:
                     description: >-
                       The reported failure of backups, so that a restart of the sidecar neither ends
@@ -4316,7 +4385,9 @@ spec:
                       still working.
                     type: string
                   lossUnacknowledged:
-                    description: True while lostChanges or droppedChanges waits for an acknowledgement.
+                    description: >-
+                      True while lostChanges, droppedChanges or lostUsers waits for an
+                      acknowledgement.
                     type: boolean
                   lostChanges:
                     description: The last recovery that ended below seenRevision, until that is acknowledged.
@@ -4340,6 +4411,10 @@ spec:
                         format: date-time
                         type: string
                     type: object
+                  lostUsers:
+                    description: When a recovery last ended below authRevision, until that is acknowledged.
+                    format: date-time
+                    type: string
                   modes:
                     description: >-
                       The TLS modes and the volumes that members may have. spec.TLS and spec.storage
@@ -4486,6 +4561,13 @@ spec:
                         default: ""
                         description: The name of the EtcdRestore.
                         type: string
+                    type: object
+                  rotations:
+                    additionalProperties:
+                      type: string
+                    description: >-
+                      The annotations that request a rotation, each with the last value for which it
+                      is complete.
                     type: object
                   seenRevision:
                     description: >-

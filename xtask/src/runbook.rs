@@ -48,7 +48,7 @@ const NEED_NO_REMEDY: [&str; 4] = [
     "Running Stored Succeeded Verified",
     // Events of the type Normal.
     "Adopted AdoptionBegun AdoptionCancelled AlarmDisarmed BackupKeyCreated CertificateRenewed Compacting LeaderMoved LearnerAdded \
-     MemberDefragmenting MemberPromoted MemberRemoved MemberReturned OldMemberRemoved PodCreated PodDeleted \
+     MemberDefragmenting MemberPromoted MemberRemoved MemberReturned OldMemberRemoved PasswordChanged PodCreated PodDeleted \
      SnapshotOrdered SourceReleased StartingEmpty VolumeDeleted BackupStored BackupsRemoving BackupsRemoved FinalBackupBegun FinalBackupStored",
     // Errors of the change log, which a status reports under another reason, such as `LogBehind`.
     "LogDamaged LogGap LogOtherHistory TooLarge",

@@ -22,7 +22,7 @@ pub(super) async fn has_files(
     // A rebuild uses the stored spec. Only its TLS and volume settings must be current, because they cannot simply
     // be edited once the cluster has data. A failed read of the stored spec counts as a change.
     let Some(settings) = spec.map(MemberSettings::of) else { return true };
-    matches!(Box::pin(settings.differ_from(store, backup)).await, Ok(false))
+    matches!(Box::pin(settings.differ_from(store, backup)).await, Ok([false, false]))
 }
 
 /// Whether the store fails to return the first byte of the backup's data, as in cold storage. A denied read does not

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use api::sidecar_protocol::evidence::SeenUsers;
 use archive::deleting::log::{Hole, Reach};
 use archive::formats::layout::BackupId;
 use archive::formats::log::{RunId, Step};
@@ -130,6 +131,8 @@ pub(crate) struct State {
     has_followed: Arc<AtomicBool>,
     /// Since when etcd's users have differed from the newest backup.
     pub(crate) users_changed: watch::Sender<Option<Timestamp>>,
+    /// The state of the users at the last poll, if authentication is on.
+    pub(crate) seen_users: watch::Sender<Option<SeenUsers>>,
     /// Signals that only a backup can show whether etcd was replaced during an interruption.
     pub(super) unchecked: Arc<Notify>,
     /// A run without changes by which a backup has ended the history of this writer's run.

@@ -5,8 +5,9 @@
 
 mod pair;
 
-use std::{sync::Arc, time::Duration};
+use std::{mem::replace, sync::Arc, time::Duration};
 
+use api::sidecar_protocol::evidence::SeenUsers;
 use archive::choosing::compatibility;
 use archive::formats::{layout::ArchivePath, log::Auth};
 use archive::stores::Store;
@@ -15,20 +16,23 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use super::state::{Stage, State};
-use super::{pack::Event, snapshots::BackupRequests};
+use super::{follow::SLOW_READ, members, pack::Event, snapshots::BackupRequests};
 use crate::checks::Subject;
 use crate::clock::now;
 use crate::error::BackupError;
 use crate::lineage::compare;
-use crate::members::source;
+use crate::members::cluster_info::ClusterInfoSource;
+use crate::members::{EtcdConnection, source};
 use pair::{Observed, Pair};
 
 /// How often the member is asked.
-const INTERVAL: Duration = Duration::from_secs(10);
+const INTERVAL: Duration = Duration::from_secs(2);
+/// How often its metrics are read, which costs it more.
+const METRICS_INTERVAL: Duration = Duration::from_secs(10);
 /// A store that hangs must not stop the polls for long.
 const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Polls the auth state while the log is written.
+/// Polls the auth state.
 pub(super) struct Users {
     pub(super) store: Arc<dyn Store>,
     pub(super) archive: ArchivePath,
@@ -37,6 +41,36 @@ pub(super) struct Users {
     pub(super) events: mpsc::Sender<Event>,
     pub(super) snapshots: BackupRequests,
     pub(super) state: State,
+}
+
+/// Watches the users of an etcd without a change log. Never returns.
+pub(crate) async fn watch_without_log(
+    (etcd, cluster_info): (&EtcdConnection, &ClusterInfoSource),
+    (store, archive): (Arc<dyn Store>, ArchivePath),
+    snapshots: BackupRequests,
+    state: State,
+) {
+    // A poll adds a Raft entry, which would cost an idle etcd without users a needless backup.
+    while etcd.auth_revision().await.is_none_or(|revision| revision <= 1) {
+        sleep(METRICS_INTERVAL).await;
+    }
+    let (member, watched) = watch::channel(None);
+    let connecting = async {
+        loop {
+            for one in Box::pin(members::find(etcd, cluster_info)).await.unwrap_or_default() {
+                while one.client.moment(SLOW_READ).await.is_ok() {
+                    member.send_if_modified(|last| last.replace(one.client.clone()).is_none());
+                    sleep(INTERVAL).await;
+                }
+            }
+            sleep(INTERVAL).await;
+        }
+    };
+    let users = Users { store, archive, watched, events: mpsc::channel(1).0, snapshots, state };
+    tokio::select! {
+        () = Box::pin(users.run()) => {}
+        () = connecting => {}
+    }
 }
 
 impl Users {
@@ -88,6 +122,11 @@ impl Users {
                 {
                     self.snapshots.order_now("change");
                 }
+                let seen = observed.auth.enabled.then(|| SeenUsers {
+                    etcd_cluster_id: observed.cluster.to_string(),
+                    revision: observed.auth.revision.cast_signed(),
+                });
+                self.state.seen_users.send_if_modified(|last| replace(last, seen.clone()) != seen);
                 pair.see(observed, now());
             }
             Err(error) if source::refusal(&error).is_some() => self.note_refusal(pair.live()).await,

@@ -3,9 +3,9 @@
 //! An encrypted backup's attachments are files with the spec and with each entry of the saved Secrets, such as
 //! `secrets/root/password`. Messages call them "attached files".
 //!
-//! If the user restores an earlier moment, two backups matter. The passwords must match the users in the *restored*
-//! backup. The certificates, stores and volumes must be those that were last in use, so they come from the newest
-//! backup.
+//! If the user restores an earlier moment, two backups matter. A password that the operator does not set must match the
+//! *restored* backup. The declared users, the clients' credentials, the stores and the volumes must be those that were
+//! last in use, so they come from the newest backup.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ use super::choice::ChosenData;
 /// The attachments of one backup, by name.
 type Files = BTreeMap<String, Bytes>;
 
-/// The settings of the restored backup, with the backup policy, TLS and volumes of the newest one.
+/// The settings of the restored backup, with the backup policy, TLS, volumes and users of the newest one.
 pub(super) struct SavedConfig {
     /// The spec as JSON, which also keeps the fields that only later releases know.
     pub spec: Value,
@@ -51,7 +51,7 @@ impl SavedConfig {
             Some(id) => read_manifest(chosen, id).await?,
             None => chosen.plan.manifest.clone(),
         };
-        let restored = read_attachments(chosen, &restored_manifest).await?;
+        let mut restored = read_attachments(chosen, &restored_manifest).await?;
         let Some(mut spec) = spec_of(&restored_manifest, &restored)? else { return Ok(None) };
         let mut newest = Files::new();
         // `is_latest` is false if `--at` names a revision, a time or a backup. Otherwise the restored backup also
@@ -67,6 +67,17 @@ impl SavedConfig {
                     fields.insert(field.to_owned(), value.clone());
                 }
             }
+            take_users(&mut spec, &newest_spec);
+            if newest_spec.pointer("/backup/encryption/includeSecrets") != Some(&Value::Bool(true))
+            {
+                // They may have been rotated since backups stopped including them.
+                let has_own_client = spec.pointer("/auth/enabled") == Some(&Value::Bool(true));
+                let rotated = [SavedSecret::ClientCa, SavedSecret::Users].into_iter();
+                let rotated = rotated.chain(has_own_client.then_some(SavedSecret::Connection));
+                for name in rotated.flat_map(SavedSecret::attachments) {
+                    restored.remove(&name);
+                }
+            }
         }
         let typed = ClusterSpec::deserialize(&spec)
             .with_context(|| unreadable_spec(restored_manifest.id))?;
@@ -79,15 +90,16 @@ impl SavedConfig {
         self.spec.get("restore").filter(|restore| restore.get("ifNoBackup").is_some())
     }
 
-    /// Rebuilds each saved Secret as a Kubernetes object. User names and passwords come from the restored backup. The
-    /// other entries come from the newest backup if that has the Secret.
+    /// Rebuilds each saved Secret as a Kubernetes object. Its entries come from the newest backup if that has the
+    /// Secret, except for the logins that the operator does not set in a restored etcd.
     pub(super) fn secrets(&self, cluster: &str) -> serde_json::Result<Vec<Value>> {
         let rebuild = |secret: SavedSecret| {
             // A certificate must match its private key, so decide once for the whole Secret, not for each entry.
             let is_in_newest =
                 secret.attachments().iter().any(|name| self.newest.contains_key(name));
             let read = |name: &str| {
-                let is_login = name.ends_with("/username") || name.ends_with("/password");
+                let is_login = (name.ends_with("/username") || name.ends_with("/password"))
+                    && (secret == SavedSecret::Root || !self.typed.enables_auth());
                 let files = if is_in_newest && !is_login { &self.newest } else { &self.restored };
                 files.get(name).map(|content| content.to_vec())
             };
@@ -129,7 +141,9 @@ impl SavedConfig {
             self.typed.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
         if has_auth
             && has_client_user
-            && !has_entry(&self.restored, SavedSecret::Connection, "/password")
+            && ![&self.restored, &self.newest]
+                .iter()
+                .any(|it| has_entry(it, SavedSecret::Connection, "/password"))
         {
             caveats
                 .push("the backup has no password for clients, so they may need a new one".into());
@@ -138,6 +152,20 @@ impl SavedConfig {
             format!("the spec and the Secrets are from backup {id}, so its passwords may not match the restored users")
         }));
         caveats.into_iter().map(|caveat| format!("warning: {caveat}")).collect()
+    }
+}
+
+/// Replaces the declared users, so that one who was removed since does not come back.
+fn take_users(spec: &mut Value, newest: &Value) {
+    let users = newest.pointer("/auth/users");
+    let Some(fields) = spec.as_object_mut() else { return };
+    if users.is_some() {
+        fields.entry("auth").or_insert_with(|| serde_json::Map::new().into());
+    }
+    let Some(Value::Object(auth)) = fields.get_mut("auth") else { return };
+    auth.remove("users");
+    if let Some(users) = users {
+        auth.extend([("enabled".to_owned(), true.into()), ("users".to_owned(), users.clone())]);
     }
 }
 

@@ -13,7 +13,7 @@ use super::known::{Known, KnownMembers};
 use super::source::{self, ConnectOptions, ReachableMember, SourceError};
 use crate::error::BackupError;
 
-const V2_TIMEOUT: Duration = Duration::from_secs(2);
+const HTTP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How to connect to the members of etcd.
 #[derive(Clone, Debug)]
@@ -129,7 +129,20 @@ impl EtcdConnection {
             .iter()
             .map(|url| Endpoint { url: url.clone(), server_name: self.server_name.clone() })
             .collect();
-        etcd::find_v2_keys(&endpoints, tls.as_ref(), user.as_ref(), V2_TIMEOUT).await
+        etcd::find_v2_keys(&endpoints, tls.as_ref(), user.as_ref(), HTTP_TIMEOUT).await
+    }
+
+    /// The revision of etcd's users and roles, from its metrics. `None` if no endpoint answers.
+    pub async fn auth_revision(&self) -> Option<u64> {
+        let tls = self.tls.as_ref().map(TlsFiles::read).transpose().ok()?;
+        for url in &self.endpoints {
+            let endpoint = Endpoint { url: url.clone(), server_name: self.server_name.clone() };
+            if let Some(revision) = etcd::auth_revision(&endpoint, tls.as_ref(), HTTP_TIMEOUT).await
+            {
+                return Some(revision);
+            }
+        }
+        None
     }
 
     /// For the commands that have no status.

@@ -1,8 +1,10 @@
 //! Reports attached files and Secrets that differ from the newest backup, and makes a backup due for them.
 
+use api::sidecar_protocol::attachments::{SavedSecret, USERS};
 use archive::formats::attachments::Files;
 use tokio::sync::mpsc;
 
+use super::users_backup;
 use crate::backup::attachments::{Attachments, Renewal};
 use crate::checks::Difference;
 use crate::clock::now;
@@ -12,6 +14,8 @@ use crate::scheduler::{Command, SharedState};
 pub(super) struct ChangedFiles {
     renewal: Renewal,
     difference: Difference,
+    /// The version of the declared users' Secret that was last stored, or for which a backup was ordered.
+    users_version: Option<String>,
 }
 
 impl ChangedFiles {
@@ -29,11 +33,18 @@ impl ChangedFiles {
         // The first backup brings the files anyway, and one that is running may.
         let Some((newest, archive)) = newest.zip(shared.archive.get()) else { return files };
         let (attached, keys) = (newest.attachments.as_ref(), archive.store().keys());
-        self.difference.update(files.differ_from(attached, &keys), newest.id.start(), now());
-        shared.status.update_evidence(|it| it.files_changed = self.difference.since());
-        if let Some(commands) = commands.filter(|_| !is_running)
-            && self.renewal.is_due(&files, attached, &keys)
-        {
+        let (differs, version) = (files.differ_from(attached, &keys), users_version(&files));
+        self.difference.update(differs, newest.id.start(), now());
+        shared.status.update_evidence(|it| {
+            it.files_changed = self.difference.since();
+            it.users_version.clone_from(&version);
+        });
+        let Some(commands) = commands.filter(|_| !is_running) else { return files };
+        if self.users_version != version {
+            if !differs || users_backup::order(shared, commands).await {
+                self.users_version = version;
+            }
+        } else if self.renewal.is_due(&files, attached, &keys) {
             tracing::info!(
                 "the newest backup lacks the current attachments, so another one is due"
             );
@@ -41,4 +52,11 @@ impl ChangedFiles {
         }
         files
     }
+}
+
+fn users_version(files: &Files) -> Option<String> {
+    let wanted = SavedSecret::Users.attachment(USERS);
+    let (_, content) = files.contents().find(|(name, _)| name.to_string() == wanted)?;
+    let users: serde_json::Value = serde_json::from_slice(content).ok()?;
+    users.get("version")?.as_str().map(str::to_owned)
 }

@@ -1,4 +1,4 @@
-//! Makes a backup due when the newest one has other TLS settings or volumes in its spec, or lacks one of the user's
+//! Makes a backup due when the newest one has other TLS settings, volumes or users in its spec, or lacks one of the user's
 //! choices about the data of other clusters.
 //!
 //! The operator cannot order that backup: it does not know when the kubelet has updated the configuration file.
@@ -14,6 +14,7 @@ use archive_reader::Backup;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
+use super::users_backup;
 use crate::backup::saved_spec::MemberSettings;
 use crate::checks::{Difference, Subject};
 use crate::clock::now;
@@ -35,6 +36,7 @@ struct Live {
 struct Stored {
     backup: BackupId,
     has_settings: bool,
+    has_users: bool,
     has_choices: bool,
 }
 
@@ -43,21 +45,24 @@ impl Stored {
         let reading = async {
             let manifest = catalogue::read(store, &backup.archive, backup.id).await?.manifest;
             let differs = live.settings.differ_from(store, &manifest).await?;
-            archive::Result::Ok((!differs, has_choices(&manifest, live.provenance.as_deref())))
+            archive::Result::Ok((
+                differs.map(|it| !it),
+                has_choices(&manifest, live.provenance.as_deref()),
+            ))
         };
-        let (has_settings, has_choices) = match reading.await {
+        let ([has_settings, has_users], has_choices) = match reading.await {
             // The checks of the store report a backup that cannot be read.
             Err(error) if Usability::of(&error).is_some() => {
                 tracing::warn!("cannot read the spec in backup {}: {error}", backup.id);
-                (true, true)
+                ([true; 2], true)
             }
             read => read?,
         };
-        Ok(Self { backup: backup.id, has_settings, has_choices })
+        Ok(Self { backup: backup.id, has_settings, has_users, has_choices })
     }
 
     fn is_complete(self) -> bool {
-        self.has_settings && self.has_choices
+        self.has_settings && self.has_users && self.has_choices
     }
 
     /// The backups after a complete one are complete too, so they are not read.
@@ -98,12 +103,21 @@ pub(super) async fn watch(
         shared.status.update_evidence(|it| it.settings_changed = changes.difference.since());
         shared.checks.holds(Subject::Settings);
         // A running backup may have read either spec.
-        if status.running.is_none() && changes.begin_request() {
+        let Some(stored) = changes.incomplete().filter(|_| status.running.is_none()) else {
+            continue;
+        };
+        if stored.has_settings && stored.has_choices {
+            if !users_backup::order(&shared, &commands).await {
+                continue;
+            }
+        } else {
             tracing::info!(
                 "spec.TLS, spec.storage or the choice of data has changed, so a backup is due"
             );
             drop(commands.send(Command::BackupDue).await);
         }
+        let count = changes.requested.map_or(1, |(_, count)| count.saturating_add(1));
+        changes.requested = Some((Instant::now(), count));
     }
 }
 
@@ -121,20 +135,19 @@ impl ChangedSpec {
             None => Stored::read(archive.store().as_ref(), &newest, live).await?,
         };
         self.stored = Some(stored);
-        self.difference.update(!stored.has_settings, newest.id.start(), now());
+        self.difference.update(
+            !(stored.has_settings && stored.has_users),
+            newest.id.start(),
+            now(),
+        );
         Ok(())
     }
 
-    /// Whether to request a backup now, which is then recorded.
-    fn begin_request(&mut self) -> bool {
+    /// What the newest backup has, if it lacks something and another may be requested now.
+    fn incomplete(&self) -> Option<Stored> {
         let is_early = self
             .requested
             .is_some_and(|(time, count)| time.elapsed() < pause_after(count).unsigned_abs());
-        if is_early || self.stored.is_none_or(Stored::is_complete) {
-            return false;
-        }
-        let count = self.requested.map_or(1, |(_, count)| count.saturating_add(1));
-        self.requested = Some((Instant::now(), count));
-        true
+        self.stored.filter(|stored| !is_early && !stored.is_complete())
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the change log beside the scheduler, if the policy has one.
+//! Runs the change log beside the scheduler, or without one only its watch of etcd's users.
 //!
 //! The scheduler takes the backups that the log requests, keeps the backups that the log starts from, and stops the log
 //! before the archive is deleted.
@@ -7,12 +7,15 @@ use std::future::pending;
 use std::time::Duration;
 
 use api::sidecar_protocol::{BackupOrder, RequestState};
+use archive::formats::layout::ArchivePath;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::change_log::{BackupRequests, ChangeLog, Ending, Settings, Stage, Work};
+use crate::change_log::{self, BackupRequests, ChangeLog, Ending, Settings, Stage, State, Work};
+use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
+use crate::metrics::LogMetrics;
 use crate::scheduler::{Command, SharedState};
 
 /// How often to check whether the scheduler has opened the store.
@@ -89,26 +92,64 @@ async fn write(
         stop.cancel();
         pending::<()>().await;
     };
+    let announcing = async {
+        let Some(log) = shared.log.writer() else { return pending().await };
+        announce(&log.state, shared).await;
+    };
     tokio::select! {
         ending = writing => ending,
-        () = announce(shared) => Ending::Crashed,
+        () = announcing => Ending::Crashed,
         () = pausing => Ending::Crashed,
     }
 }
 
-/// Tells a waiting operator of the log's news and of users that no backup has, and the log of the newest backup. Never
-/// returns.
-async fn announce(shared: &SharedState) {
-    let Some(log) = shared.log.writer() else { return pending().await };
-    let mut users = log.state.users_changed.subscribe();
+/// Orders a backup whenever etcd's users change. Returns only if that fails.
+pub(super) async fn watch_users(
+    (etcd, cluster_info): (EtcdConnection, ClusterInfoSource),
+    archive: ArchivePath,
+    shared: SharedState,
+    commands: mpsc::Sender<Command>,
+) -> Ending {
+    let store = loop {
+        if let Some(archive) = shared.archive.get() {
+            break archive.store().clone();
+        }
+        sleep(STORE_CHECK_INTERVAL).await;
+    };
+    let state = State::new(LogMetrics::default(), shared.checks.clone());
+    let (snapshots, orders) = BackupRequests::new();
+    let watching = change_log::watch_without_log(
+        (&etcd, &cluster_info),
+        (store, archive),
+        snapshots,
+        state.clone(),
+    );
+    // The orders end with the scheduler, which then ends the process.
+    let ordering = async {
+        tokio::join!(order(orders, commands, &cluster_info, &shared), announce(&state, &shared))
+    };
+    tokio::select! {
+        () = Box::pin(watching) => {}
+        _ = ordering => {}
+    }
+    Ending::Crashed
+}
+
+/// Tells a waiting operator of the log's news and of etcd's users, and the log of the newest backup. Never returns.
+async fn announce(state: &State, shared: &SharedState) {
+    let (mut users, mut seen) = (state.users_changed.subscribe(), state.seen_users.subscribe());
     let mut backups = shared.backups.subscribe();
     loop {
         tokio::select! {
-            () = log.state.next_news() => shared.status.announce(),
-            Ok(()) = backups.changed() => log.state.set_newest_backup(shared.newest_good().map(|it| it.id)),
+            () = state.next_news() => shared.status.announce(),
+            Ok(()) = backups.changed() => state.set_newest_backup(shared.newest_good().map(|it| it.id)),
             Ok(()) = users.changed() => {
                 let changed = *users.borrow();
                 shared.status.update_evidence(|evidence| evidence.users_changed = changed);
+            }
+            Ok(()) = seen.changed() => {
+                let seen = seen.borrow().clone();
+                shared.status.update_evidence(|evidence| evidence.seen_users = seen);
             }
         }
     }

@@ -55,6 +55,29 @@ async fn another_class_or_tls_causes_one_backup_and_a_resize_none() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn without_a_change_log_changed_users_get_backups_that_displace_no_other() {
+    let (cluster, archive) = (Cluster::start(Version::V3_6, 1).await, Archive::in_a_folder());
+    let site = Site::of(&cluster, &archive, 3600, 1);
+    site.change("spec", json!({"size": 1}));
+    for line in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        cluster.etcdctl(line);
+    }
+    let _running = site.start(&archive, &["--user", "root:secret"]).await;
+    let stored = async |prefix: &str| {
+        let is_newest = |all: &[_]| matches!(all, [api::sidecar_protocol::StoredBackup { request: Some(id), .. }, _] if id.starts_with(prefix));
+        testbed::until(prefix, async || Some(site.backups().await).filter(|all| is_newest(all)))
+            .await
+    };
+    site.wait("the first backup", |status| status.backups == 1).await;
+    let first = site.backups().await.remove(0).id;
+    cluster.etcdctl("--user root:secret user add fig:leaf");
+    assert_eq!(stored("log-users-").await[1].id, first);
+    site.change("spec", json!({"size": 1, "auth": {"users": [{"name": "blue"}]}}));
+    assert_eq!(stored("users-").await[1].id, first);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_attached_spec_of_an_encrypted_backup_is_compared_too() {
     let mut archive = Archive::in_a_folder();
     let key = archive.scratch("key.txt");

@@ -119,6 +119,51 @@
 - case: a variable for what has a field
   spec: {size: 3, pod: {etcdEnv: [{name: ETCD_AUTO_COMPACTION_RETENTION, value: "1"}]}}
   refused: "this setting has its own field: set quotaBackendBytes, autoCompactionMode, autoCompactionRetention or snapshotCount in spec.etcd instead"
+- case: users with odd names and prefixes
+  spec: {size: 3, auth: {enabled: true, users: [{name: "no", readWrite: ["/a b/ü"]}, {name: "1e3", read: ["$(x),\"'"]}, {name: kv-client}]}}
+- case: users without authentication
+  spec: {size: 3, auth: {users: [{name: blue}]}}
+  refused: "auth.users needs auth.enabled: true"
+- case: a user with a dot
+  spec: {size: 3, auth: {enabled: true, users: [{name: blue.1}]}}
+  refused: "a user's name must be lower-case letters, digits and dashes"
+- case: root as a user
+  spec: {size: 3, auth: {enabled: true, users: [{name: root}]}}
+  refused: "root cannot be declared"
+- case: an empty prefix
+  spec: {size: 3, auth: {enabled: true, users: [{name: blue, read: [""]}]}}
+  refused: "a prefix must not be empty"
+- case: a prefix with a line break
+  spec: {size: 3, auth: {enabled: true, users: [{name: blue, readWrite: ["/blue/\n"]}]}}
+  refused: "a prefix must not be empty"
+- case: a pattern as a prefix
+  spec: {size: 3, auth: {enabled: true, users: [{name: blue, readWrite: ["/blue/*"]}]}}
+  refused: "a prefix is not a pattern"
+- case: too many prefixes
+  spec:
+    size: 3
+    auth:
+      enabled: true
+      users:
+        - name: a
+          read: &prefixes [/0/, /1/, /2/, /3/, /4/, /5/, /6/, /7/, /8/, /9/, /10/, /11/, /12/, /13/, /14/, /15/, /16/, /17/, /18/, /19/, /20/, /21/, /22/, /23/, /24/, /25/, /26/, /27/, /28/, /29/, /30/, /31/]
+          readWrite: *prefixes
+        - {name: b, read: *prefixes, readWrite: *prefixes}
+        - {name: c, read: *prefixes, readWrite: *prefixes}
+        - {name: d, read: *prefixes, readWrite: *prefixes}
+        - {name: e, read: *prefixes, readWrite: *prefixes}
+        - {name: f, read: *prefixes, readWrite: *prefixes}
+        - {name: g, read: *prefixes, readWrite: *prefixes}
+        - {name: h, read: *prefixes, readWrite: *prefixes}
+        - {name: i, read: *prefixes, readWrite: *prefixes}
+        - {name: j, read: *prefixes, readWrite: *prefixes}
+        - {name: k, read: *prefixes, readWrite: *prefixes}
+        - {name: l, read: *prefixes, readWrite: *prefixes}
+        - {name: m, read: *prefixes, readWrite: *prefixes}
+        - {name: o, read: *prefixes, readWrite: *prefixes}
+        - {name: p, read: *prefixes, readWrite: *prefixes}
+        - {name: q, read: *prefixes, readWrite: *prefixes}
+  refused: auth.users may have at most 1000 prefixes in all
 - case: certificates by variables
   spec: {size: 3, pod: {etcdEnv: [{name: ETCD_PEER_CLIENT_CERT_AUTH, value: "false"}]}}
   refused: certificates cannot be set in etcdEnv

@@ -92,10 +92,7 @@ impl MemberClient {
             added => return added.map(drop).map_err(note_unknown_outcome),
         }
         let changing = client.user_change_password(name.clone(), password.clone());
-        self.call("user passwd", self.timeouts.change, changing)
-            .await
-            .map(drop)
-            .map_err(note_unknown_outcome)
+        self.change("user passwd", changing).await
     }
 
     /// Gives a role to a user.
@@ -108,10 +105,7 @@ impl MemberClient {
     pub async fn grant_role(&self, user: &str, role: &str) -> Result<(), Error> {
         let mut client = self.with_leader.auth_client();
         let granting = client.user_grant_role(user, role);
-        self.call("user grant-role", self.timeouts.change, granting)
-            .await
-            .map(drop)
-            .map_err(note_unknown_outcome)
+        self.change("user grant-role", granting).await
     }
 
     /// Takes a role away from a user who has it.
@@ -155,20 +149,14 @@ impl MemberClient {
     pub async fn enable_authentication(&self) -> Result<(), Error> {
         let mut client = self.with_leader.auth_client();
         let enabling = client.auth_enable();
-        self.call("auth enable", self.timeouts.change, enabling)
-            .await
-            .map(drop)
-            .map_err(note_unknown_outcome)
+        self.change("auth enable", enabling).await
     }
 
     /// Switches authentication off. Users and roles stay.
     pub async fn disable_authentication(&self) -> Result<(), Error> {
         let mut client = self.with_leader.auth_client();
         let disabling = client.auth_disable();
-        self.call("auth disable", self.timeouts.change, disabling)
-            .await
-            .map(drop)
-            .map_err(note_unknown_outcome)
+        self.change("auth disable", disabling).await
     }
 }
 

@@ -44,6 +44,8 @@ pub(crate) enum Command {
     Status(StatusArgs),
     /// Show the question that the operator is waiting on, and record your answer
     Resolve(ResolveArgs),
+    /// Replace the credentials of one user, or of all clients, after a leak
+    Rotate(RotateArgs),
     /// Run etcdctl as root against the cluster or one member
     Ctl(CtlArgs),
     /// Take a backup now, and wait until it is stored
@@ -160,6 +162,23 @@ pub(crate) struct DrillArgs {
 
     #[command(flatten)]
     pub following: Following,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RotateArgs {
+    /// The name of the Cluster
+    pub cluster: String,
+
+    /// A name in spec.auth.users. Default: the client CA and all clients' passwords
+    pub user: Option<String>,
+
+    /// Do not ask
+    #[arg(short, long)]
+    pub yes: bool,
+
+    /// How long to wait. The rotation continues after that
+    #[arg(long, value_name = "DURATION", default_value = "1h")]
+    pub timeout: SignedDuration,
 }
 
 #[derive(Debug, clap::Args)]

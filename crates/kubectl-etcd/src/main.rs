@@ -20,6 +20,7 @@ mod output;
 mod release;
 mod resolve;
 mod restore;
+mod rotate;
 mod sidecar;
 mod status;
 mod streams;
@@ -62,6 +63,7 @@ async fn run(args: Args) -> Result<()> {
     match &args.command {
         Command::Status(it) => Box::pin(status::run(&connect().await?, it)).await,
         Command::Resolve(it) => Box::pin(resolve::run(&connect().await?, it)).await,
+        Command::Rotate(it) => Box::pin(rotate::run(&connect().await?, it)).await,
         Command::Ctl(it) => Box::pin(ctl::run(&connect().await?, it)).await,
         Command::Backup(it) => Box::pin(backup::run(&connect().await?, it)).await,
         Command::Drill(it) => Box::pin(drill::run(&connect().await?, it)).await,

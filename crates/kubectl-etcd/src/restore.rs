@@ -70,7 +70,7 @@ async fn in_place(
         );
         if matches!(source.data, Data::Revision(_)) && cluster.spec.auth.is_some() {
             output::note(
-                "Users, roles and passwords come from the last backup before that moment.",
+                "Users in spec.auth.users stay as they are. Others come from the backup that the restore starts from.",
             );
         }
         if args.dry_run.is_some() {

@@ -63,7 +63,7 @@ pub async fn before_clients(
 
 /// A restored member gets the labels of the Services after its restore. An empty one has them from the start, but no
 /// Service selects it before it is marked.
-fn admits_clients(current: &ClusterState, step: &Step) -> bool {
+pub fn admits_clients(current: &ClusterState, step: &Step) -> bool {
     let observed = &current.observed;
     let is_empty = !observed.has_served() && observed.record.restore.is_none();
     matches!(step, Step::FinishRestore { .. })
@@ -87,8 +87,7 @@ pub async fn follow_spec(
         // The operator has not switched it on.
         return None;
     }
-    let etcd = current.etcd.list.as_ref().map(|(members, _)| members.cluster_id.0);
-    let is_on_already = is_on && (was_on(current) || etcd.is_some_and(|id| last.has_enabled(id)));
+    let is_on_already = is_on && last.is_on(current);
     // Authentication is switched last. Until then, the cause is whatever keeps the members from running.
     let is_due = plan.phase == Phase::Running
         || plan.phase == Phase::Paused && current.observed.has_served();
@@ -232,12 +231,15 @@ async fn switch_on(
     grant(member, clients.name(), restored, Login::Accepted).await.map(|()| true).map_err(failed)
 }
 
-/// The clients' user of the cluster that the data was restored from; `None` if it was never restored.
+/// The clients' user of the cluster that the data was restored from; `None` if it was never restored. A user
+/// that the spec declares inherits nothing, so it counts as its own source.
 fn restored_user(current: &ClusterState) -> Option<String> {
     let status = current.cluster.status.as_ref()?;
     let running = status.restore.as_ref().and_then(|it| it.backup.as_ref());
     let backup = running.or(status.last_restore.as_ref().map(|last| &last.backup))?;
-    Some(objects::client_user(cluster_in(&backup.location).unwrap_or(&current.name.name)))
+    let own = objects::client_user(&current.name.name);
+    let is_declared = current.cluster.spec.declared_users().iter().any(|it| it.name == own);
+    Some(cluster_in(&backup.location).filter(|_| !is_declared).map_or(own, objects::client_user))
 }
 
 /// Whether the data began in this cluster, and was only ever restored by a recovery or after a hibernation.

@@ -25,5 +25,6 @@ pub mod restore_server;
 pub mod sidecar;
 pub mod step;
 pub mod takeover;
+pub mod users;
 pub mod volume_lifetime;
 pub mod volume_sizes;

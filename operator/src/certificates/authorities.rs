@@ -9,6 +9,7 @@
 
 use api::names::objects;
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Client;
 
@@ -20,6 +21,9 @@ use crate::certificates::x509::ca::{CaOptions, CertificateAuthority, OF_SIDECARS
 use crate::certificates::x509::leaf::CertificateRequest;
 use crate::error::{CertificateError, Error};
 use crate::spec::store_access::Data;
+
+const RETIRED: &str = "retired.crt";
+const OPTIONAL: [&str; 3] = [NEXT.0, NEXT.1, RETIRED];
 
 /// Reads the CA for sidecars. Creates or rotates it if that is due.
 pub async fn of_sidecars(
@@ -66,8 +70,23 @@ pub async fn of_cluster(
     let stored = read(&secret).map_err(|_| lost("a key of Secret", name))?;
     let Some(rotated) = stored.rotated(options, now)? else { return Ok(stored) };
     tracing::info!(secret = name, "rotating the CA");
-    store.write_exactly(name, data(&rotated), &[NEXT.0, NEXT.1], Some(&secret)).await?;
+    store.write_exactly(name, data(&rotated), &OPTIONAL, Some(&secret)).await?;
     Ok(rotated)
+}
+
+/// Reads a CA of a cluster as it is.
+pub async fn stored(
+    store: &SecretStore<'_>,
+    name: &str,
+) -> Result<(CertificateAuthority, Secret), Error> {
+    let secret = store.owned(name).await?.ok_or_else(|| lost("Secret", name))?;
+    Ok((read(&secret).map_err(|_| lost("a key of Secret", name))?, secret))
+}
+
+/// Begins to replace a CA of a cluster. [`of_cluster`] does the rest.
+pub async fn retire(store: &SecretStore<'_>, name: &str) -> Result<(), Error> {
+    let (ca, secret) = stored(store, name).await?;
+    store.write_exactly(name, data(&ca.retire()), &OPTIONAL, Some(&secret)).await.map(drop)
 }
 
 fn lost(kind: &'static str, secret: &str) -> Error {
@@ -86,9 +105,24 @@ pub async fn certificates(
     now: Timestamp,
 ) -> Result<Secret, Error> {
     let there = store.owned(name).await?;
+    let wanted = renewed(there.as_ref(), ca, requests, life, now)?;
+    match there {
+        Some(there) if contains(&there, &wanted) => Ok(there),
+        there => store.write(name, TLS, wanted, there.as_ref()).await,
+    }
+}
+
+/// The trusted CAs and the requested certificates, under their keys. Those of `there` stay unless they are due.
+pub fn renewed(
+    there: Option<&Secret>,
+    ca: &CertificateAuthority,
+    requests: &[(PairKeys, CertificateRequest)],
+    life: SignedDuration,
+    now: Timestamp,
+) -> Result<Data, Error> {
     let mut pairs = Vec::new();
     for (keys, request) in requests {
-        let stored = there.as_ref().and_then(|secret| pair(secret, *keys));
+        let stored = there.and_then(|secret| pair(secret, *keys));
         let is_met = |pair: &CertifiedKey| request.is_met_by(pair, &ca.current, now);
         let pair = match stored.filter(is_met) {
             Some(pair) => pair,
@@ -96,11 +130,7 @@ pub async fn certificates(
         };
         pairs.push((*keys, pair));
     }
-    let wanted = secrets::data(&ca.trusted, pairs.iter().map(|(keys, pair)| (*keys, pair)));
-    match there {
-        Some(there) if contains(&there, &wanted) => Ok(there),
-        there => store.write(name, TLS, wanted, there.as_ref()).await,
-    }
+    Ok(secrets::data(&ca.trusted, pairs.iter().map(|(keys, pair)| (*keys, pair))))
 }
 
 /// Keys that others have added stay.
@@ -111,7 +141,11 @@ fn contains(secret: &Secret, wanted: &Data) -> bool {
 
 fn data(ca: &CertificateAuthority) -> Data {
     let next = ca.next.as_ref().map(|next| (NEXT, next));
-    secrets::data(&ca.trusted, [(CURRENT, &ca.current)].into_iter().chain(next))
+    let mut data = secrets::data(&ca.trusted, [(CURRENT, &ca.current)].into_iter().chain(next));
+    if !ca.retired.is_empty() {
+        data.insert(RETIRED.to_owned(), ByteString(ca.retired.clone().into_bytes()));
+    }
+    data
 }
 
 /// A successor that is missing or cannot be read is made again.
@@ -130,6 +164,7 @@ fn read(secret: &Secret) -> Result<CertificateAuthority, CertificateError> {
         current,
         next,
         trusted: text(secret, TRUSTED).ok_or_else(incomplete)?,
+        retired: text(secret, RETIRED).unwrap_or_default(),
     })
 }
 

@@ -32,7 +32,7 @@ use crate::spec::tls::TlsSettings;
 use crate::spec::{Effective, Spec, keeps_data};
 
 /// Secrets are not watched. Those that the operator writes are read again after this time.
-const REREAD: SignedDuration = SignedDuration::from_mins(5);
+pub const REREAD: SignedDuration = SignedDuration::from_mins(5);
 /// Those of the user, who may renew them.
 const REREAD_OF_USER: SignedDuration = SignedDuration::from_mins(1);
 /// All, while the sidecar does not answer: its pod may be waiting for a Secret that was deleted.
@@ -57,6 +57,10 @@ pub struct Certificates {
     pub outdated_pods: Vec<String>,
     /// etcd's users while the operator manages its authentication.
     pub users: Option<EtcdUsers>,
+    /// Whether a leaked CA is being replaced.
+    pub is_retiring: bool,
+    /// How long new certificates last, if the operator issues them.
+    pub life: Option<SignedDuration>,
     pub is_root: bool,
     pub user_fingerprint: Option<String>,
     pub gateway: Option<Gateway>,
@@ -209,7 +213,8 @@ impl LastRead {
             }
             None => self.policy.auth.is_some() || self.policy.jwt.is_some(),
         };
-        if !self.certificates.problems.is_empty() || self.certificates.connections.is_none() {
+        let Certificates { problems, connections, is_retiring, .. } = &*self.certificates;
+        if !problems.is_empty() || connections.is_none() || *is_retiring {
             REREAD_WITH_PROBLEM
         } else if !is_of_user {
             let usual = Pace::now().stretch(REREAD).min(settings.validity.leaf / 10);
@@ -291,6 +296,8 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
         notice,
         outdated_pods: loaded.distrusting_pods.clone(),
         users,
+        is_retiring: loaded.is_retiring,
+        life: loaded.life,
         is_root,
         user_fingerprint: loaded.user_fingerprint.clone(),
         gateway: loaded.gateway.clone(),
@@ -336,6 +343,11 @@ impl CertificateCache {
     /// Forgets all clusters but these.
     pub fn retain(&self, is_there: impl Fn(&str) -> bool) {
         self.all().retain(|uid, _| is_there(uid));
+    }
+
+    /// Makes the next reconcile read the Secrets of this cluster.
+    pub fn forget(&self, uid: &str) {
+        self.all().remove(uid);
     }
 
     pub fn access(&self, uid: &str) -> Option<EtcdConnections> {

@@ -1,18 +1,23 @@
-//! The Secret `<cluster>-connection`: what an application needs to connect to the cluster.
+//! The Secrets `<cluster>-connection` and `<cluster>-user-<name>`: what an application needs to connect to the cluster.
 //!
-//! It names a user once the operator manages etcd's authentication. So it also records that, until
+//! The first names a user once the operator manages etcd's authentication. So it also records that, until
 //! authentication is off again.
 
 use api::names::{annotations, objects, ports};
 use api::resources::Cluster;
 use etcd::User;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use planner::names::UrlScheme;
 
+use crate::certificates::authorities;
+use crate::certificates::issued::of_client;
+use crate::certificates::logins::Login;
 use crate::certificates::problem::CertificateProblem;
 use crate::certificates::secrets::{CURRENT, GATEWAY, SecretStore, TRUSTED, new_password, text};
+use crate::certificates::x509::ca::CertificateAuthority;
 use crate::error::Error;
 use crate::k8s::is_refused;
 use crate::spec::Effective;
@@ -134,6 +139,69 @@ pub async fn forget_user(store: &SecretStore<'_>, cluster: &Effective) -> Result
     let mut data = there.data.clone().unwrap_or_default();
     data.retain(|key, _| KEYS.contains(&key.as_str()));
     store.write_exactly(&name, data, &USER, Some(&there)).await.map(drop)
+}
+
+/// Writes a new password into the Secret, if it has one. etcd gets it from there.
+pub async fn replace_password(store: &SecretStore<'_>, cluster: &Effective) -> Result<(), Error> {
+    let name = name(cluster);
+    let Some(there) = store.owned(&name).await?.filter(|there| user(there).is_some()) else {
+        return Ok(());
+    };
+    let mut data = there.data.clone().unwrap_or_default();
+    data.retain(|key, _| KEYS.iter().chain(&USER).any(|own| own == key));
+    data.insert(USER[1].to_owned(), ByteString(new_password()?.into_bytes()));
+    store.write_exactly(&name, data, &[], Some(&there)).await.map(drop)
+}
+
+/// Writes the Secrets of declared users, which have the same keys.
+pub struct UserSecrets<'a> {
+    store: SecretStore<'a>,
+    cluster: &'a str,
+    /// The entries that are the same for all clients.
+    shared: Data,
+    /// The CA and the life of a new certificate, with `TLS.auto`.
+    issuer: Option<(CertificateAuthority, SignedDuration)>,
+}
+
+impl<'a> UserSecrets<'a> {
+    /// `life` is that of new certificates, if the operator issues them.
+    pub async fn new(
+        store: SecretStore<'a>,
+        cluster: &'a str,
+        life: Option<SignedDuration>,
+    ) -> Result<Self, Error> {
+        let own = store.owned(&objects::connection(cluster)).await?;
+        let mut shared = own
+            .and_then(|it| it.data)
+            .ok_or(Error::Conflict { what: "reading the clients' Secret" })?;
+        shared.retain(|key, _| key == ENDPOINTS || key == TRUSTED);
+        let issuer = match life {
+            Some(life) => {
+                Some((authorities::stored(&store, &objects::client_ca(cluster)).await?.0, life))
+            }
+            None => None,
+        };
+        Ok(Self { store, cluster, shared, issuer })
+    }
+
+    /// Writes the Secret of the declared user `name`, if it differs or a certificate is due.
+    pub async fn write(&self, name: &str, login: &Login, now: Timestamp) -> Result<(), Error> {
+        let name = objects::user(self.cluster, name);
+        let there = self.store.owned(&name).await?;
+        let mut wanted = self.shared.clone();
+        if let Some((ca, life)) = &self.issuer {
+            let same =
+                there.as_ref().filter(|it| text(it, USER[0]).as_ref() == Some(&login.username));
+            wanted.extend(authorities::renewed(same, ca, &of_client(&login.username), *life, now)?);
+        }
+        let values =
+            [&login.username, &login.password].map(|value| ByteString(value.clone().into_bytes()));
+        wanted.extend(USER.map(str::to_owned).into_iter().zip(values));
+        if there.as_ref().is_some_and(|there| is_written(there, &wanted)) {
+            return Ok(());
+        }
+        self.store.write_exactly(&name, wanted, &KEYS, there.as_ref()).await.map(drop)
+    }
 }
 
 pub fn user(secret: &Secret) -> Option<User> {

@@ -60,6 +60,8 @@ pub struct IssuedCertificates {
     pub notice: Option<String>,
     /// Successors that have to sign now, and that some members do not trust yet.
     pub next_cas: Vec<String>,
+    /// While a leaked CA is being replaced: the CAs that members must forget now.
+    pub retired_cas: Option<Vec<String>>,
     /// Why members refuse what a CA signs.
     pub problem: Option<String>,
     /// What the members should serve.
@@ -118,14 +120,25 @@ impl CertificateIssuer<'_> {
         let next_cas: Vec<String> =
             if expired.is_some() { Vec::new() } else { awaited.into_iter().flatten().collect() };
         let problem = expired.or_else(|| cas.iter().find_map(|(ca, it)| self.distrusted(ca, it)));
-        let notice = (!next_cas.is_empty()).then(|| {
+        let retired_cas = (!clients.retired.is_empty()).then(|| clients.unwanted());
+        let notice = (!next_cas.is_empty() && retired_cas.is_none()).then(|| {
             "a new CA has to start signing soon, and members that started before it was created do not trust it yet: \
              they are recreated one at a time, as long as all members are healthy and no upgrade has failed"
                 .to_owned()
         });
         let notice = notice.or(not_issued);
-        let ordered = peer.into_iter().chain(server).collect();
-        Ok(IssuedCertificates { tls, own, clients: of_clients, notice, next_cas, problem, ordered })
+        // A leak gives all members new pods anyway.
+        let ordered = peer.into_iter().chain(server.filter(|_| retired_cas.is_none())).collect();
+        Ok(IssuedCertificates {
+            tls,
+            own,
+            clients: of_clients,
+            notice,
+            next_cas,
+            retired_cas,
+            problem,
+            ordered,
+        })
     }
 
     /// Why members refuse a CA that somebody else has put into its Secret.
@@ -165,16 +178,14 @@ impl CertificateIssuer<'_> {
         // without a token would have that user's rights.
         let server = self.of_member(certificate_names::of_servers(name, self.domain, others), "");
         let server_tls = objects::server_tls(&name.name);
-        let server = self.certificates(&server_tls, &ca, &server, now).await?;
+        let of_server = CertificateAuthority { trusted: ca.accepted(), ..ca.clone() };
+        let server = self.certificates(&server_tls, &of_server, &server, now).await?;
         let server = ordered(ports::CLIENT, &server_tls, &server);
         let root = [(CURRENT, request(ROOT, Vec::new(), Purpose::Client))];
         let operator_tls = objects::operator_tls(&name.name);
         let secret = self.certificates(&operator_tls, &ca, &root, now).await?;
         let own = content(&operator_tls, &secret).ok_or(Error::Conflict { what: "a Secret" })?;
-        let user = objects::client_user(&name.name);
-        // With authentication on, etcd's JSON API refuses every certificate that has a common name.
-        let user = [(CURRENT, user.as_str()), (GATEWAY, "")];
-        let user = user.map(|(keys, name)| (keys, request(name, Vec::new(), Purpose::Client)));
+        let user = of_client(&objects::client_user(&name.name));
         let client_tls = objects::client_tls(&name.name);
         let of_clients = match self.certificates(&client_tls, &ca, &user, now).await {
             // Members start without it.
@@ -219,6 +230,13 @@ impl CertificateIssuer<'_> {
         let life = self.validity.leaf;
         authorities::certificates(&self.store, secret, ca, requests, life, now).await
     }
+}
+
+/// The certificates of one of etcd's users. With authentication on, the JSON API refuses every certificate that has a
+/// common name.
+pub fn of_client(user: &str) -> [(PairKeys, CertificateRequest); 2] {
+    [(CURRENT, user), (GATEWAY, "")]
+        .map(|(keys, name)| (keys, request(name, Vec::new(), Purpose::Client)))
 }
 
 /// Why a CA cannot be used, if it has expired before all members trusted its successor.

@@ -7,7 +7,7 @@ use api::names::{annotations, objects};
 use api::resources::Cluster;
 use api::resources::spec::{AuthPolicy, StaticTls};
 use etcd::User;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt};
@@ -54,8 +54,12 @@ pub struct LoadedSecrets {
     pub for_clients: Option<Data>,
     pub problems: Vec<CertificateProblem>,
     pub notice: Option<String>,
-    /// UIDs of the pods that do not trust a generated CA which has to sign now.
+    /// UIDs of the pods that do not trust a generated CA which has to sign now, or that trust a retired one.
     pub distrusting_pods: Vec<String>,
+    /// Whether a leaked CA is being replaced.
+    pub is_retiring: bool,
+    /// How long new certificates last, if the operator issues them.
+    pub life: Option<SignedDuration>,
     pub outdated: Vec<OutdatedMember>,
     /// What the members should serve.
     pub ordered: Vec<OrderedCertificate>,
@@ -129,7 +133,7 @@ impl SecretLoader<'_> {
         loaded: &mut LoadedSecrets,
     ) -> Result<(), Error> {
         let (cluster, spec) = (self.validated, &self.cluster.spec);
-        let AuthPolicy { enabled, root_secret } = spec.auth.clone().unwrap_or_default();
+        let AuthPolicy { enabled, root_secret, .. } = spec.auth.clone().unwrap_or_default();
         let is_needed = enabled == Some(true);
         let connection = if connection::is_due(self.cluster) {
             let takes_over = self.cluster.annotations().contains_key(annotations::TAKE_OVER);
@@ -171,7 +175,7 @@ impl SecretLoader<'_> {
         }
         let is_published =
             loaded.problems.iter().all(|problem| problem.reason.row().condition != DEGRADED);
-        if let Some(event) = renewal.filter(|_| is_published) {
+        if let Some(event) = renewal.filter(|_| is_published && !loaded.is_retiring) {
             // Not with the status: the rest of the reconcile may fail, and the Secret no longer shows the renewal.
             let recorder = EventRecorder::new(self.client, "etcd-operator");
             Box::pin(recorder.publish(self.cluster, &[event])).await;
@@ -235,9 +239,22 @@ impl SecretLoader<'_> {
         }
         match issuer.ensure(now).await {
             Ok(certificates) => {
-                let IssuedCertificates { tls, own, clients, notice, next_cas, problem, ordered } =
-                    certificates;
+                let IssuedCertificates {
+                    tls,
+                    own,
+                    clients,
+                    notice,
+                    next_cas,
+                    retired_cas,
+                    problem,
+                    ordered,
+                } = certificates;
                 let problem = problem.map(|why| CertificateProblem::unusable(why).of_operator());
+                let mut distrusting_pods = distrusting(&pods, &next_cas);
+                let is_leaking = |pod: &&Arc<Pod>| {
+                    retired_cas.iter().flatten().any(|ca| self::trusts(pod).contains(ca))
+                };
+                distrusting_pods.extend(pods.iter().filter(is_leaking).filter_map(|pod| pod.uid()));
                 Ok(LoadedSecrets {
                     tls,
                     own: Some(own),
@@ -245,7 +262,9 @@ impl SecretLoader<'_> {
                     ordered: if problem.is_none() { ordered } else { Vec::new() },
                     problems: problem.into_iter().collect(),
                     notice,
-                    distrusting_pods: distrusting(&pods, &next_cas),
+                    distrusting_pods,
+                    is_retiring: retired_cas.is_some(),
+                    life: Some(self.settings.validity.leaf),
                     ..LoadedSecrets::default()
                 })
             }
@@ -265,7 +284,8 @@ impl SecretLoader<'_> {
         let pods = self.caches.pods.of_cluster(&self.validated.name);
         // A pod that is being deleted may stay for as long as its node does not answer.
         let stays = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
-        stays.filter(|pod| is_owned(&pod.metadata, &self.validated.uid)).cloned().collect()
+        let members = stays.filter(|pod| self.validated.name.number(&pod.name_any()).is_some());
+        members.filter(|pod| is_owned(&pod.metadata, &self.validated.uid)).cloned().collect()
     }
 
     /// Whether a member runs, or can return on its volume. Otherwise no member trusts the CAs any more.

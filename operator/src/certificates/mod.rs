@@ -27,6 +27,7 @@ pub mod handshake;
 pub mod in_use;
 pub mod issued;
 pub mod load;
+pub mod logins;
 pub mod member_trust;
 pub mod problem;
 pub mod renewed_cas;

@@ -138,10 +138,10 @@ impl<'a> SecretStore<'a> {
         secret.labels().get(labels::CLUSTER_UID) == Some(&self.cluster.uid)
     }
 
-    /// Whether this Secret stays when the cluster is deleted. Clients depend on the CA and on their password, so both
+    /// Whether this Secret stays when the cluster is deleted. Clients depend on the CA and on their passwords, so these
     /// last as long as the data from which the cluster can be created again.
     fn outlives(&self, name: &str) -> bool {
-        let of_clients = [objects::client_ca, objects::connection];
+        let of_clients = [objects::client_ca, objects::connection, objects::users];
         self.cluster.keeps_data && of_clients.iter().any(|of| of(&self.cluster.name.name) == name)
     }
 

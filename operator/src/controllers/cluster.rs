@@ -182,7 +182,7 @@ async fn one_step(
     }
     let attempt = postponed.or(outcome);
 
-    let of_users = Box::pin(authentication::apply(&decided, ctx, history)).await;
+    let users = Box::pin(authentication::apply(&decided, &backups, ctx, history)).await;
     // While there is a backup policy, the condition `BackupHealthy` has the errors of its objects.
     let of_backups =
         backups.error.as_ref().filter(|_| decided.current.cluster.spec.backup.is_none());
@@ -190,13 +190,14 @@ async fn one_step(
     let refused =
         history.refused_writes.note(attempt.as_ref().err().or(of_backups), is_in_place, now());
     let later = Box::pin(earlier_data::follow(&decided, &backups, ctx, history)).await;
-    let problems: Vec<_> = of_users.into_iter().chain(refused).collect();
+    let problems: Vec<_> = users.problems.into_iter().chain(refused).collect();
     let done = Done {
         attempt: &attempt,
         problems: &problems,
         backups: &backups,
         drills: &drills,
         later: &later,
+        rotations: users.rotations.as_ref(),
     };
     Box::pin(report(&decided, done, ctx, history)).await?;
     let has_changed = attempt? == Some(StepOutcome::Done);
@@ -205,7 +206,7 @@ async fn one_step(
         _ => {}
     }
     let is_near = evidence::is_about_to_change(&decided.current, history);
-    let requeue = if is_near { Requeue::Soon } else { decided.plan.requeue };
+    let requeue = if is_near || users.is_busy { Requeue::Soon } else { decided.plan.requeue };
     let pause = memory.requeue.next(requeue, has_changed);
     let pause = decided.answers.start.due_in.map_or(pause, |due_in| pause.min(due_in));
     let is_at_rest = requeue == Requeue::AtRest && !has_changed;

@@ -1,5 +1,6 @@
 //! Reports the result of a reconcile: status, Events and metrics.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::decisions::render::{lack_of_backups, render};
@@ -44,6 +45,8 @@ pub struct Done<'a> {
     pub drills: &'a DrillState,
     /// The data of other clusters with this name.
     pub later: &'a LaterData,
+    /// The complete rotations, if there is a new one.
+    pub rotations: Option<&'a BTreeMap<String, String>>,
 }
 
 /// Writes status and Events, if anything changed.
@@ -122,6 +125,9 @@ async fn next_status(
     let records = draft.status.records_mut();
     (records.release, records.lease) =
         (Some(api::names::release::CURRENT.into()), Some(ctx.lease.clone()));
+    if let Some(rotations) = done.rotations {
+        records.rotations.clone_from(rotations);
+    }
     let seen = current.etcd.statuses().map(|member| (member.cluster_id, member.revision));
     records.seen_revision = history.highest_seen.update(before, seen, now());
     backups::find(&mut draft, before, backups, now());

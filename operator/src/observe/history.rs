@@ -9,6 +9,7 @@ use crate::observe::adoption::old_etcd::OldEtcd;
 use crate::observe::backups::bucket_sites::BucketSites;
 use crate::observe::backups::read_back::StoreReader;
 use crate::observe::clients::client_access::ClientAccess;
+use crate::observe::clients::declared_users::AppliedUsers;
 use crate::observe::clients::foreign_services::ForeignServices;
 use crate::observe::clients::known_user::KnownUser;
 use crate::observe::clients::last_authentication::LastAuthentication;
@@ -59,6 +60,7 @@ pub struct History {
     pub maintenance: MaintenanceTasks,
     pub raft_snapshots: RaftSnapshots,
     pub authentication: LastAuthentication,
+    pub users: AppliedUsers,
     /// The connections to the running etcd that is copied.
     pub copy_access: Option<CopyAccess>,
     /// Whether the etcd that was taken over accepts writes of its own.

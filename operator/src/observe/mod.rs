@@ -106,7 +106,7 @@ pub async fn read(
         history.maintenance.add_to(databases, spec::auto_compaction(&cluster.spec), now);
     let approved = cluster.annotations().get(api::names::annotations::COMPACT).cloned();
     let member_pods = member_pods(caches, &name, &pods, &claims, &nodes, &etcd);
-    let outdated = &certificates.outdated_pods;
+    let outdated = &[&certificates.outdated_pods[..], &history.users.logins.restarts].concat();
     let revisions = revisions::rollout(&pods, &claims, &image_pulls, &nodes, &etcd, outdated);
     // A lost status is replaced by what the running pods show.
     let lowest = || revisions.values().map(|revision| revision.image.version.clone()).min();

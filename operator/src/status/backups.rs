@@ -48,6 +48,7 @@ pub fn find(draft: &mut Draft, before: &ClusterStatus, seen: &BackupState, now: 
             (records.stored_revision, records.backup_failure, records.backups_lost) =
                 (None, None, None);
             (records.has_diverged, records.volume_lost) = (false, seen.volume_lost);
+            records.auth_revision = None;
             return;
         }
     };
@@ -63,6 +64,11 @@ pub fn find(draft: &mut Draft, before: &ClusterStatus, seen: &BackupState, now: 
             after.records_mut().has_diverged = report.diverged.is_some();
         }
         proof::note_stored(after, report);
+        let seen = report.seen_users.as_ref();
+        if let Some(seen) = seen.filter(|it| Some(&it.etcd_cluster_id) == after.cluster_id.as_ref())
+        {
+            after.records_mut().auth_revision = Some(seen.revision);
+        }
         failure::forget_refuted(after, report);
     }
     let verdict = case::verdict(&backup.policy, seen, after, before, now);

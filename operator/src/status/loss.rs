@@ -2,6 +2,8 @@
 //!
 //! Every revision here is a lower bound, so nothing ever claims that there was no loss.
 
+use std::cmp::Ordering;
+
 use api::init_protocol::restore_report::RestoreReport;
 use api::names::annotations::ACKNOWLEDGE_LOSS;
 use api::names::reason::Reason;
@@ -31,6 +33,17 @@ pub struct Loss<'a> {
     log_refused: Option<&'a String>,
     /// Newer backups that are damaged.
     skipped: &'a [String],
+    /// Whether users or roles were changed after the backup.
+    lacks_users: bool,
+}
+
+/// What a restore says if [`compare_users`] finds a difference.
+pub const OTHER_USERS: &str = "users or roles had changed since this backup: those in spec.auth.users are as declared, \
+                               and all others are as in the backup";
+
+/// Compares the revision of the restored users with the last one that was seen before the restore.
+pub fn compare_users(before: &ClusterStatus, report: &RestoreReport) -> Option<Ordering> {
+    Some(report.auth_revision?.cast_signed().cmp(&before.records().auth_revision?))
 }
 
 impl<'a> Loss<'a> {
@@ -59,6 +72,7 @@ impl<'a> Loss<'a> {
             seen: records.seen_revision.filter(|seen| seen.revision > covered),
             log_refused: report.log_refused.as_ref(),
             skipped,
+            lacks_users: compare_users(before, report) == Some(Ordering::Less),
         })
     }
 
@@ -77,7 +91,10 @@ impl<'a> Loss<'a> {
         });
         let skipped = (!self.skipped.is_empty())
             .then(|| format!("skipped as damaged: {}", self.skipped.join(", ")));
-        [changes, self.log_refused.cloned(), skipped].into_iter().flatten().collect()
+        [changes, self.log_refused.cloned(), skipped, self.lacks_users.then(|| OTHER_USERS.into())]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     /// Records what needs attention.
@@ -89,6 +106,9 @@ impl<'a> Loss<'a> {
                 stored: self.stored,
             };
             (records.dropped_changes, records.loss_unacknowledged) = (Some(dropped), true);
+        }
+        if self.lacks_users {
+            (records.lost_users, records.loss_unacknowledged) = (Some(time.clone()), true);
         }
         if let Some(seen) = self.seen {
             let lost = LostChanges {
@@ -118,7 +138,7 @@ pub fn ask_to_acknowledge(status: &mut ClusterStatus, cluster: &Cluster, now: Ti
     let is_open = records.loss_unacknowledged || now.duration_since(time) < EARLIER_WARNING;
     records.loss_unacknowledged = is_open && !asked.is_answered(cluster.annotations());
     if !records.loss_unacknowledged {
-        (records.lost_changes, records.dropped_changes) = (None, None);
+        (records.lost_changes, records.dropped_changes, records.lost_users) = (None, None, None);
         return;
     }
     status.problems.push(Problem::new(Reason::LossUnacknowledged, message).asking(Some(asked)));
@@ -128,10 +148,17 @@ pub fn ask_to_acknowledge(status: &mut ClusterStatus, cluster: &Cluster, now: Ti
 fn describe(records: &Records) -> Option<(Timestamp, String)> {
     let lost = records.lost_changes.iter().map(|it| (&it.time, it.restored, Some(it.seen)));
     let dropped = records.dropped_changes.iter().map(|it| (&it.time, it.restored, it.stored));
-    let (time, restored, end) = lost.chain(dropped).max()?;
-    let time = time.as_ref()?.0;
-    let end = end.map_or_default(|end| format!(", up to at least {end}"));
-    Some((time, format!("the recovery at {time} lost the changes after revision {restored}{end}")))
+    let changes = lost.chain(dropped).max().and_then(|(time, restored, end)| {
+        let end = end.map_or_default(|end| format!(", up to at least {end}"));
+        Some((time.as_ref()?.0, format!("lost the changes after revision {restored}{end}")))
+    });
+    let users = records
+        .lost_users
+        .as_ref()
+        .map(|time| (time.0, "reverted the users that were made by hand".into()));
+    let (times, parts): (Vec<_>, Vec<String>) = changes.into_iter().chain(users).unzip();
+    let time = times.into_iter().max()?;
+    Some((time, format!("the recovery at {time} {}", parts.join(", and "))))
 }
 
 #[cfg(test)]
@@ -173,6 +200,25 @@ mod tests {
         assert!(answered.problems.is_empty());
         let without_annotation = after(&json!(answered.records()), "", 2);
         assert!(without_annotation.problems.is_empty());
+    }
+
+    #[test]
+    fn a_recovery_that_goes_behind_a_change_of_users_needs_attention() {
+        for (restored, is_lost) in
+            [(Some(6), true), (Some(7), false), (Some(8), false), (None, false)]
+        {
+            let mut status: ClusterStatus =
+                from_value(json!({"records": {"authRevision": 7}})).unwrap();
+            let report = RestoreReport { auth_revision: restored, ..RestoreReport::default() };
+            let loss = Loss::of(&status, RestoreKind::Recovery, 5, &report, &[]).unwrap();
+            assert_eq!(loss.sentences() == [OTHER_USERS], is_lost);
+            loss.record(status.records_mut(), &Time(RECOVERED.parse().unwrap()));
+            let records = json!(status.records());
+            assert_eq!(after(&records, "", 100).problems.len(), usize::from(is_lost));
+            assert!(
+                after(&records, &format!("u-1:{RECOVERED}"), 100).records().lost_users.is_none()
+            );
+        }
     }
 
     #[test]

@@ -18,8 +18,14 @@ pub fn find(draft: &mut Draft, current: &ClusterState) {
     let refusal =
         secret.as_ref().filter(|_| current.refuses_operator()).map(|it| refused(current, it));
     draft.add(refusal.map(|it| Problem::new(Reason::AuthRequired, it)));
-    draft.status.records_mut().is_authenticated =
-        is_enabled && draft.status.problem_of(AUTH_READY).is_none();
+    let is_in_doubt = draft.status.problems.iter().any(|it| {
+        it.condition() == AUTH_READY
+            && !matches!(
+                it.reason,
+                Reason::ApplyingUsers | Reason::UsersNotApplied | Reason::UserExists
+            )
+    });
+    draft.status.records_mut().is_authenticated = is_enabled && !is_in_doubt;
     let Some(secret) = secret else { return };
     let (reason, message) = if is_enabled {
         (Reason::AuthEnabled, "etcd's authentication is on".to_owned())

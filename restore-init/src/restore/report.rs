@@ -77,6 +77,7 @@ impl Report {
         self.known.cluster_uid = Some(cluster.uid.clone());
         self.known.manifest_digest = Some(plan.digest.to_string());
         self.known.auth_enabled = Some(plan.manifest.auth_enabled);
+        self.known.auth_revision = plan.manifest.auth_revision.valid().copied();
         self.bump = bump.by;
         self.remarks.extend(bump.remark.map(str::to_owned));
         self.warn(plan);

@@ -46,6 +46,8 @@
 //! `healing.rs`, `spread.rs` and `client_service.rs` have the rules for broken members, for their nodes, and for `Ready`.
 //! The fixed plan `broken-members.json` has each of those faults once. Runs take turns to kill node n3.
 //!
+//! `tenants.rs` has the rule for declared users, and the fixed plan `tenants.json` each of their changes.
+//!
 //! `full.rs` has the rule for a full etcd. Only the fixed plan `full-database.json` reaches it.
 //!
 //! The window is 30 seconds with a change log, and 75 seconds for the copy. Without a log, it begins at the newest
@@ -60,7 +62,7 @@
 //! - It may instead revert the volume of a single member, and then lose that member. The status must report the revert
 //!   and name a backup of each history. The recovery must wait for the annotation `recover-from`, and give the last
 //!   state of the chosen history.
-//! - There are no partitions of nodes, full volumes, webhooks, adoptions or takeovers of volumes. Users and leases are not
+//! - There are no partitions of nodes, full volumes, webhooks, adoptions or takeovers of volumes. Other users and leases are not
 //!   compared, and backups are not counted.
 //! - A seed kills a program at a random fault point. The soak tries each point in turn.
 
@@ -97,6 +99,7 @@ mod setup;
 mod site;
 mod spread;
 mod steps;
+mod tenants;
 mod view;
 mod world;
 

@@ -15,7 +15,7 @@ use crate::shell::Shell;
 #[tokio::test]
 async fn the_copied_command_brings_back_the_keys_that_the_page_lists() -> Result<()> {
     in_a_bucket("page", async |sandbox, store| {
-        let spec = json!({"size": 1, "backup": store.policy(&json!({}))});
+        let spec = json!({"size": 1, "backup": store.policy(&json!({"changeLog": {}}))});
         let cluster = sandbox.cluster("kv", spec).await?;
         cluster.ready(1).await?;
         cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;

@@ -5,6 +5,7 @@ mod moving;
 mod rehearsal;
 mod release;
 mod site;
+mod tenants;
 
 use std::time::Duration;
 

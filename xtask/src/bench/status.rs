@@ -96,7 +96,10 @@ async fn fill(server: &ApiServer, count: u16) -> Result<()> {
     let create = async |number: u16| -> Result<()> {
         let name = format!("kv{number}");
         let spec = json!({"size": 1, "backup": {"s3": {"bucket": "backups"}}});
-        let cluster = json!({"apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster", "spec": spec, "status": status});
+        let cluster = json!({
+            "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster", "metadata": {"name": name},
+            "spec": spec, "status": status,
+        });
         request(clusters.patch(&name, &manager, &Patch::Apply(&cluster))).await?;
         request(clusters.patch_status(&name, &manager, &Patch::Apply(&cluster))).await?;
         Ok(())

@@ -21,8 +21,9 @@ use crate::{arm64_image, previous_release};
 const THOROUGH: &str = "THOROUGH_TESTS";
 /// Overrides the fixed seed of the properties in `.cargo/config.toml`.
 const SEED: &str = "PROPTEST_RNG_SEED";
-const FIXED_PLANS: [&str; 8] = [
+const FIXED_PLANS: [&str; 9] = [
     "broken-members",
+    "tenants",
     "full-database",
     "volumes-and-git",
     "tls-on-and-off",

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use crate::checks::Difference;
 
-/// The shortest time between two backups.
-const BACKUP_INTERVAL: Duration = Duration::from_mins(5);
+/// How long the next change waits for an ordered backup that does not appear.
+const ORDER_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The result of one poll.
 pub(super) struct Observed {
@@ -45,9 +45,12 @@ pub(super) struct Pair {
     /// The oldest change that no order names yet. A restore needs that ID to choose the backup with the right users, so
     /// no other backup replaces it.
     unnamed: Option<UsersChanged>,
-    /// Turning authentication on is exempt from the limit, because a restore has no passwords until the next backup. It does
-    /// not use up the limit either, because the users of applications often follow right away.
-    exempt_orders: u8,
+    /// Turning authentication on does not wait, because a restore has no passwords until the next backup.
+    is_urgent: bool,
+    /// The request, the start and the end of the newest backup at the last comparison.
+    newest: Option<(Option<String>, (Timestamp, Timestamp))>,
+    /// When the backup was ordered that has not appeared yet.
+    awaited: Option<Timestamp>,
     /// The time of the last order, and how many there were for these users.
     ordered: Option<(Instant, u32)>,
 }
@@ -69,9 +72,7 @@ impl Pair {
                 // never drops passwords.
                 let has_closed = observed.auth.enabled && !last.auth.enabled;
                 let revision = if has_closed { last.revision } else { observed.revision };
-                if has_closed {
-                    self.exempt_orders = 2;
-                }
+                self.is_urgent |= has_closed;
                 self.unnamed.get_or_insert(UsersChanged { revision });
                 (self.changed, self.stored) = (Some(now), Stored::Unknown);
             }
@@ -89,6 +90,9 @@ impl Pair {
     }
 
     pub(super) fn compare(&mut self, newest: Option<&Manifest>, now: Timestamp) {
+        self.newest = newest.map(|it| (it.request.clone(), (it.started, it.finished)));
+        self.awaited
+            .take_if(|time| newest.is_some_and(|it| it.started.as_second() >= time.as_second()));
         let lacking = newest.and_then(|backup| self.lacking_in(backup));
         self.difference.update(lacking.is_some(), newest.map_or(now, |it| it.started), now);
         self.stored = match (lacking, self.stored) {
@@ -116,10 +120,14 @@ impl Pair {
 
     /// The first order for a change that was seen, once the limit allows it.
     pub(super) fn order_for_change(&mut self, now: Timestamp) -> Option<String> {
-        let may_order = self.exempt_orders > 0
-            || self.ordered.is_none_or(|(time, _)| time.elapsed() > BACKUP_INTERVAL);
-        let change = self.unnamed.take_if(|_| may_order)?;
-        self.exempt_orders = self.exempt_orders.saturating_sub(1);
+        let is_busy = self.awaited.is_some()
+            && self.ordered.is_some_and(|(time, _)| time.elapsed() <= ORDER_TIMEOUT);
+        let is_rested = self
+            .newest
+            .as_ref()
+            .is_none_or(|(request, span)| UsersChanged::may_follow(request.as_deref(), *span, now));
+        let change = self.unnamed.take_if(|_| self.is_urgent || !is_busy && is_rested)?;
+        (self.is_urgent, self.awaited) = (false, Some(now));
         self.ordered = Some((Instant::now(), 1));
         Some(change.order(now))
     }
@@ -202,6 +210,21 @@ mod tests {
                 "the backup was lost"
             );
         }
+    }
+
+    #[tokio::test]
+    async fn backups_for_users_start_at_once_and_take_a_tenth_of_the_time() {
+        let auth = |revision| Auth { revision, enabled: true };
+        let mut pair = Pair::default();
+        let old = backup(0, auth(3));
+        assert!(!poll(&mut pair, auth(3), &old, 5).0);
+        assert!(poll(&mut pair, auth(4), &old, 10).0);
+        assert!(!poll(&mut pair, auth(5), &old, 15).0, "the first one is still running");
+        let mut slow = backup(10, auth(4));
+        slow.request = Some(UsersChanged { revision: 5 }.order(at(10)));
+        slow.finished = at(18);
+        let next = (20..200).step_by(5).find(|second| poll(&mut pair, auth(5), &slow, *second).0);
+        assert_eq!(next, Some(90));
     }
 
     #[tokio::test]

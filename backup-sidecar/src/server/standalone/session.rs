@@ -1,6 +1,5 @@
 //! Runs one session: all tasks that back up etcd into one archive.
 
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -120,12 +119,13 @@ impl<'a> Session<'a> {
         let survey = Survey::new(options, reporter, &settings, &protection, first, backup.lock);
 
         let (mut registry, metrics) = new_metrics();
-        let log = match settings.log(&backup) {
-            Some(log_settings) => {
-                metrics.log.register(registry.registry());
-                prepare_log(log_settings, options.owner(), &metrics, &mut shared, commands.clone())
-            }
-            None => pending::<Ending>().boxed_local(),
+        let log = if let Some(log_settings) = settings.log(&backup) {
+            metrics.log.register(registry.registry());
+            prepare_log(log_settings, options.owner(), &metrics, &mut shared, commands.clone())
+        } else {
+            let etcd = (backup.members.clone(), backup.cluster_info.clone());
+            log_task::watch_users(etcd, archive.clone(), shared.clone(), commands.clone())
+                .boxed_local()
         };
         let protection = protection.start(&shared, commands.clone(), registry.registry());
         reporter.begin_session(archive.uid(), shared.clone(), registry, metrics.clone());

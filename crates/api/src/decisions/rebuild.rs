@@ -146,7 +146,7 @@ fn secret(
             spec.auth.as_ref().is_some_and(|auth| auth.root_secret.is_some()),
         ),
         SavedSecret::Jwt => (true, true),
-        SavedSecret::ClientCa | SavedSecret::Connection => (false, false),
+        SavedSecret::ClientCa | SavedSecret::Connection | SavedSecret::Users => (false, false),
     };
     let source = match (is_named, is_saved) {
         (true, _) => SecretSource::User,

@@ -50,6 +50,9 @@ pub struct RestoreReport {
     /// Whether the restored etcd asks for users and passwords, as the backed-up one did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth_enabled: Option<bool>,
+    /// The revision of the restored users and roles, if it does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auth_revision: Option<u64>,
     /// Remarks for users, for instance that an alarm was cleared. The message contains them, too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,

@@ -156,6 +156,19 @@ pub const STORED_AS: &str = "etcd.coreos.com/stored-as";
 /// On a `Cluster`, set by users: each new value requests a restore drill. On the pod of a drill: the value at its start.
 pub const DRILL: &str = "etcd.coreos.com/drill";
 
+/// On a `Cluster`, set by users: each new value replaces the client CA and the clients' passwords.
+pub const ROTATE: &str = "etcd.coreos.com/rotate";
+
+/// The same for the one user whose name follows: it gets a new name in etcd, and a new password.
+pub const ROTATE_USER: &str = "rotate.etcd.coreos.com/";
+
+/// On a `Cluster`, set by users: the names of users that were made by hand and that `spec.auth.users` may take over,
+/// separated by commas.
+pub const TAKE_USERS: &str = "etcd.coreos.com/take-users";
+
+/// On the pod of a backup sidecar, set by the operator. A new value makes the kubelet update the pod's files at once.
+pub const CREDENTIALS: &str = "etcd.coreos.com/credentials";
+
 /// On the pod of a drill: the store from which it restores.
 pub const DRILL_STORE: &str = "etcd.coreos.com/drill-store";
 

@@ -141,6 +141,19 @@ pub fn client_tls(cluster: &str) -> String {
     format!("{cluster}-client-tls")
 }
 
+/// In etcd, the role of a user in `spec.auth.users` has this prefix, and then that user's name.
+pub const DECLARED_ROLE: &str = "declared:";
+
+/// Secret with the names and passwords of all users in `spec.auth.users`.
+pub fn users(cluster: &str) -> String {
+    format!("{cluster}-users")
+}
+
+/// Secret with what one of those users needs to connect.
+pub fn user(cluster: &str, user: &str) -> String {
+    format!("{cluster}-user-{user}")
+}
+
 /// Secret with what an application needs to connect.
 pub fn connection(cluster: &str) -> String {
     format!("{cluster}-connection")

@@ -8,7 +8,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::spec::adopt::{AdoptMode, AdoptPolicy};
-use super::spec::auth::AuthPolicy;
+use super::spec::auth::{AuthPolicy, DeclaredUser};
 use super::spec::backup::BackupPolicy;
 use super::spec::etcd::EtcdPolicy;
 use super::spec::pod::PodPolicy;
@@ -208,8 +208,9 @@ pub struct ClusterSpec {
     #[serde(rename = "TLS", default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsPolicy>,
 
-    /// Authentication in etcd, and the etcd user of the operator and the backup sidecar.
+    /// Authentication in etcd, and its users.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::AUTH)))]
     pub auth: Option<AuthPolicy>,
 
     /// How clients outside Kubernetes reach the cluster. A change does not restart the members.
@@ -248,6 +249,11 @@ impl ClusterSpec {
     /// Whether `auth.enabled` is true.
     pub fn enables_auth(&self) -> bool {
         self.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true))
+    }
+
+    /// `auth.users`.
+    pub fn declared_users(&self) -> &[DeclaredUser] {
+        self.auth.as_ref().map_or(&[], |auth| &auth.users)
     }
 
     /// The running etcd from which a new cluster starts with a copy.

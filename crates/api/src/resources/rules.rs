@@ -9,6 +9,7 @@
 //! (<https://github.com/kubernetes/kubernetes/pull/132837>). Each pass over such a field is therefore expensive, and a
 //! regular expression counts as one pass for every four of its characters.
 
+mod auth;
 mod backup;
 mod etcd;
 mod modes;
@@ -19,6 +20,7 @@ mod service;
 mod storage;
 mod tls;
 
+pub(crate) use self::auth::*;
 pub(crate) use self::backup::*;
 pub(crate) use self::etcd::*;
 pub(crate) use self::pod::*;

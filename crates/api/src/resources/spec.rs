@@ -18,7 +18,7 @@ pub(crate) mod stores;
 pub(crate) mod tls;
 
 pub use adopt::{AdoptAuth, AdoptMode, AdoptPolicy, AdoptTls};
-pub use auth::AuthPolicy;
+pub use auth::{AuthPolicy, DeclaredUser};
 pub use backup::{BackupPolicy, ChangeLog};
 pub use etcd::{AutoCompaction, CompactionMode, EtcdPolicy, EtcdSettings};
 pub use jwt::{JwtPolicy, SignMethod};

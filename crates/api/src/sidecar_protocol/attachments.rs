@@ -17,9 +17,12 @@ pub const SPEC: &str = "cluster/spec.json";
 /// The folder of the attachments that hold Secrets.
 pub const SECRETS: &str = "secrets";
 
+/// The only entry of the Secret with the declared users. It is a JSON object, whose `version` changes with it.
+pub const USERS: &str = "users.json";
+
 const USER: [&str; 2] = ["username", "password"];
-/// The successor is there only during a rotation. `ca.crt` has every CA that is trusted.
-const CA: [&str; 5] = ["ca.crt", "tls.crt", "tls.key", "next.crt", "next.key"];
+/// `ca.crt` has every CA that is trusted. `retired.crt` is there only while a leaked CA is being replaced.
+const CA: [&str; 6] = ["ca.crt", "tls.crt", "tls.key", "next.crt", "next.key", "retired.crt"];
 const CONNECTION: [&str; 8] =
     ["endpoints", "ca.crt", "tls.crt", "tls.key", "gateway.crt", "gateway.key", USER[0], USER[1]];
 /// The entry of the JWT key may have a longer name than an attachment.
@@ -36,11 +39,14 @@ pub enum SavedSecret {
     Connection,
     /// The key that signs JSON Web Tokens.
     Jwt,
+    /// The names and passwords of the users in `spec.auth.users`.
+    Users,
 }
 
 impl SavedSecret {
     /// All of them.
-    pub const ALL: [Self; 4] = [Self::ClientCa, Self::Root, Self::Connection, Self::Jwt];
+    pub const ALL: [Self; 5] =
+        [Self::ClientCa, Self::Root, Self::Connection, Self::Jwt, Self::Users];
 
     /// The Secret's name. `None` if a cluster with this spec has no such Secret.
     pub fn name(self, cluster: &str, spec: &ClusterSpec) -> Option<String> {
@@ -53,6 +59,7 @@ impl SavedSecret {
                 Some(named.unwrap_or_else(|| objects::root_secret(cluster)))
             }
             Self::Connection => Some(objects::connection(cluster)),
+            Self::Users => Some(objects::users(cluster)),
             Self::Jwt => Some(spec.etcd.as_ref()?.jwt.as_ref()?.key_secret.clone()),
         }
     }
@@ -85,7 +92,7 @@ impl SavedSecret {
         let data: BTreeMap<_, _> =
             entries.filter_map(|(entry, file)| Some((entry, ByteString(read(&file)?)))).collect();
         let is_generated = match self {
-            Self::ClientCa | Self::Connection => true,
+            Self::ClientCa | Self::Connection | Self::Users => true,
             Self::Root => name == objects::root_secret(cluster),
             Self::Jwt => false,
         };
@@ -108,15 +115,18 @@ impl SavedSecret {
             Self::Root => &USER,
             Self::Connection => &CONNECTION,
             Self::Jwt => &[JWT_FILE],
+            Self::Users => &[USERS],
         }
     }
 
-    fn attachment(self, file: &str) -> String {
+    /// The name of the attachment with this entry.
+    pub fn attachment(self, file: &str) -> String {
         let folder = match self {
             Self::ClientCa => "client-ca",
             Self::Root => "root",
             Self::Connection => "connection",
             Self::Jwt => "jwt",
+            Self::Users => "users",
         };
         format!("{SECRETS}/{folder}/{file}")
     }
@@ -144,7 +154,8 @@ mod tests {
         });
         let spec: crate::resources::ClusterSpec = serde_json::from_value(spec).unwrap();
         let read = |name: &str| name.ends_with("key").then(|| name.as_bytes().to_vec());
-        let [ca, root, connection, jwt] = SavedSecret::ALL.map(|it| it.rebuild("kv", &spec, read));
+        let [ca, root, connection, jwt, _] =
+            SavedSecret::ALL.map(|it| it.rebuild("kv", &spec, read));
         assert_eq!((ca, root), (None, None));
         assert_eq!(SavedSecret::Root.name("kv", &spec).unwrap(), "admin");
         assert_eq!(connection.unwrap().metadata.labels, Some(labels_of("kv")));

@@ -25,7 +25,13 @@ pub struct Evidence {
     /// Since when etcd's users or roles have differed from the newest backup. A backup that starts later has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users_changed: Option<Timestamp>,
-    /// Since when the members' TLS settings or volumes have differed from the spec in the newest backup.
+    /// The state of etcd's users and roles at the last poll, if authentication is on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seen_users: Option<SeenUsers>,
+    /// The `version` of the declared users' Secret that the next backup includes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub users_version: Option<String>,
+    /// Since when the members' TLS settings, their volumes or the declared users have differed from the spec in the newest backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub settings_changed: Option<Timestamp>,
     /// While the change log has a problem, the time of the oldest change that it may not have stored.
@@ -55,6 +61,16 @@ pub struct Evidence {
     /// Set if most keys have vanished between two backups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_drop: Option<Box<KeyDropReport>>,
+}
+
+/// The state of etcd's users and roles.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SeenUsers {
+    /// The hexadecimal ID of the etcd cluster.
+    pub etcd_cluster_id: String,
+    /// The revision that counts their changes.
+    pub revision: i64,
 }
 
 /// Data that the first store has lost. If etcd was rolled back with that store, it is of an abandoned history.

@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 use super::checks::{Check, Checks};
 use super::error::ApiError;
-use super::evidence::{MissingSecret, OnlyInCopy, Plan, StoreCheck};
+use super::evidence::{MissingSecret, OnlyInCopy, Plan, SeenUsers, StoreCheck};
 use super::key_drop::KeyDropReport;
 use super::status::{
     ChangeLogReport, CopyReport, Failing, LostBackups, RecentBackup, SidecarStatus,
@@ -68,6 +68,8 @@ pub struct Report {
     // What the newest backup lacks.
     pub files_changed: Option<Timestamp>,
     pub users_changed: Option<Timestamp>,
+    pub seen_users: Option<SeenUsers>,
+    pub users_version: Option<String>,
     pub settings_changed: Option<Timestamp>,
     /// Which Secrets cannot be attached, and why.
     pub unsaved_secrets: Option<String>,
@@ -177,6 +179,8 @@ impl From<SidecarStatus> for Report {
             added_keys: evidence.added_keys,
             files_changed: evidence.files_changed,
             users_changed: evidence.users_changed,
+            seen_users: evidence.seen_users,
+            users_version: evidence.users_version,
             settings_changed: evidence.settings_changed,
             unsaved_secrets: protection.unsaved,
             missing_secrets: evidence.missing_secrets,

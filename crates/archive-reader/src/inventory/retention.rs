@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use archive::deleting::retention::{self, Candidate, Fate, Policy, Verdict};
 use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::log::UsersChanged;
 use archive::listing::catalogue::Listed;
 use jiff::{SignedDuration, Timestamp};
 
@@ -73,7 +74,14 @@ impl Rules {
                 period.and_then(|period| backup.id.start().checked_add(period).ok())
             }
         };
-        Candidate { id: backup.id, is_damaged: !backup.is_good(), has_successor, locked_until }
+        let is_for_users = UsersChanged::has_caused(backup.stored.request.as_deref());
+        Candidate {
+            id: backup.id,
+            is_damaged: !backup.is_good(),
+            is_for_users,
+            has_successor,
+            locked_until,
+        }
     }
 
     /// Whether the caller may delete only its own backups, and this is not one of them.

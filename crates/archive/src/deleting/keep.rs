@@ -80,6 +80,7 @@ mod tests {
         let candidate = |one: &Listed| retention::Candidate {
             id: one.id,
             is_damaged: false,
+            is_for_users: false,
             has_successor: false,
             locked_until: None,
         };

@@ -56,6 +56,8 @@ pub struct Candidate {
     pub id: BackupId,
     /// Whether the backup is known to be damaged, see [`Listed::flaw`]. A damaged backup does not displace a good one.
     pub is_damaged: bool,
+    /// Whether a change of users has caused it. Such backups may be frequent, so they displace only each other.
+    pub is_for_users: bool,
     /// Whether its archive was restored into a later one, so that it is not the last copy of its data.
     pub has_successor: bool,
     /// The end of the lock in its manifest. Other locks are noticed when the deletion fails.
@@ -154,7 +156,9 @@ fn kept<A: Copy + Ord>(
     for (one, why) in newest_of_each(backups, &good, newest) {
         keep(one, why);
     }
-    for newest_first in [backups, &good] {
+    let [regular, good_regular] = [backups, &good]
+        .map(|all| all.iter().filter(|(_, one)| !one.is_for_users).copied().collect::<Vec<_>>());
+    for newest_first in [backups, &good, &regular, &good_regular] {
         // Periods are spans of the clock, whatever the order of the archives is.
         let mut by_time = newest_first.to_vec();
         by_time.sort_by_key(|(_, one)| Reverse(rank(one.id, now)));

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::kubernetes::Kubernetes;
 
 /// Whoever can write a status must not get other annotations set with the user's rights.
-const ANSWERS: [&str; 16] = [
+const ANSWERS: [&str; 17] = [
     annotations::ACCEPT_REVISION,
     annotations::ACKNOWLEDGE_LOSS,
     annotations::COMPACT,
@@ -24,6 +24,7 @@ const ANSWERS: [&str; 16] = [
     annotations::DECLINE_DATA,
     annotations::IGNORE_LATER_DATA,
     annotations::TAKE_OVER,
+    annotations::TAKE_USERS,
     annotations::ALLOW_PLAIN_CLIENTS,
     annotations::CLIENTS_MOVED,
     annotations::FREEZE_SOURCE,

@@ -3,21 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
+use api::names::objects::{self, DECLARED_ROLE};
 use api::resources::Cluster;
 use api::sidecar_protocol::users::UsersAndRoles;
+use kube::ResourceExt;
 
 use crate::kubernetes::Kubernetes;
 use crate::restore::source::Source;
 use crate::sidecar::Sidecar;
 
 /// etcd returns no passwords, so they cannot be compared.
-const PASSWORDS: &str =
-    "Passwords also come from the backup, so a password that was changed since is valid again.";
+const PASSWORDS: &str = "Passwords also come from the backup, so one that you have changed by hand since is valid again.";
 
 /// Those of the running cluster.
 pub(super) async fn live(kubernetes: &Kubernetes, cluster: &Cluster) -> Result<UsersAndRoles> {
     let sidecar = Sidecar::of(kubernetes, cluster).await?;
-    sidecar.json(&["users", "--json"].map(str::to_owned), None).await
+    let all = sidecar.json(&["users", "--json"].map(str::to_owned), None).await?;
+    Ok(without_declared(all, cluster))
 }
 
 /// Those that the restore brings.
@@ -27,7 +29,20 @@ pub(super) async fn stored(
     source: &Source,
 ) -> Result<UsersAndRoles> {
     let sidecar = Sidecar::of(kubernetes, cluster).await?;
-    source.read(&sidecar, "users --json").await
+    Ok(without_declared(source.read(&sidecar, "users --json").await?, cluster))
+}
+
+/// Leaves out what the operator sets again after any restore.
+fn without_declared(mut all: UsersAndRoles, cluster: &Cluster) -> UsersAndRoles {
+    for (role, _) in all.roles.extract_if(.., |role, _| role.starts_with(DECLARED_ROLE)) {
+        all.users.remove(role.strip_prefix(DECLARED_ROLE).unwrap_or_default());
+    }
+    let own = objects::client_user(&cluster.name_any());
+    if cluster.spec.declared_users().iter().any(|it| it.name == own) {
+        all.users.remove(&own);
+        all.roles.remove(&own);
+    }
+    all
 }
 
 /// The differences under a heading. Nothing for a cluster that has never had users.
@@ -74,6 +89,20 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
+
+    #[test]
+    fn declared_users_are_not_listed_because_no_restore_changes_them() {
+        let auth = json!({"enabled": true, "users": [{"name": "blue"}, {"name": "kv-client"}]});
+        let cluster =
+            from_value(json!({"metadata": {"name": "kv"}, "spec": {"size": 1, "auth": auth}}))
+                .unwrap();
+        let stored = json!({
+            "users": {"gone": ["declared:gone"], "kv-client": ["kv-client"], "admin": ["declared:gone"]},
+            "roles": {"declared:gone": [], "kv-client": ["read all keys"], "root": []},
+        });
+        let left = without_declared(from_value(stored).unwrap(), &cluster);
+        assert!(left.users.keys().eq(["admin"]) && left.roles.keys().eq(["root"]));
+    }
 
     #[test]
     fn every_user_and_role_that_differs_is_named() {

@@ -1,5 +1,7 @@
 //! Steps of a restore. Each decision is recorded before it is carried out.
 
+use std::cmp::Ordering;
+
 use api::init_protocol::restore_report::{REVISION_JUMP, RestoreReport};
 use api::names::{annotations, objects, ports};
 use api::resources::status::{
@@ -22,7 +24,7 @@ use crate::record::restore;
 use crate::resources::member_start::{MemberStart, RestoreOrigin};
 use crate::spec;
 use crate::spec::origin::uid_in;
-use crate::status::loss::Loss;
+use crate::status::loss::{self, Loss};
 use crate::status::members;
 use crate::status::outcome::StepOutcome;
 
@@ -220,7 +222,10 @@ fn conclude(
     if let Some(loss) = loss {
         loss.record(status.records_mut(), &time);
     }
+    let has_other_users = matches!(kind, RestoreKind::InPlace(_))
+        && loss::compare_users(status, restored).is_some_and(Ordering::is_ne);
     let warnings = restored.remarks.iter().filter(|warning| !parts.contains(warning));
+    let warnings = warnings.map(String::as_str).chain(has_other_users.then_some(loss::OTHER_USERS));
     let details: String = warnings.flat_map(|it| ["; ", it]).collect();
     let message = match kind {
         RestoreKind::Requested => format!("restored, as requested: {what}"),
@@ -250,7 +255,7 @@ fn conclude(
 
 /// Forgets what belonged to the replaced history, and records how the new one began.
 fn reset_records(records: &mut Records, kind: RestoreKind<'_>, description: String, time: &Time) {
-    (records.stored_revision, records.seen_revision) = (None, None);
+    (records.stored_revision, records.seen_revision, records.auth_revision) = (None, None, None);
     (records.credentials, records.restored_in_place) = (None, None);
     match kind {
         RestoreKind::InPlace(row) => {

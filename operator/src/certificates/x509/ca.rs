@@ -9,6 +9,13 @@
 //! etcd       signs    A ───────────────────────────────────────────────────────> B
 //!            trusted  A + B ── A is due, and every member has started with B ──> B + A + C
 //! ```
+//!
+//! After a leak, A and B are retired. Each of the two arrows needs new pods:
+//!
+//! ```text
+//! etcd       signs    A ──────────> C
+//!            trusted  A + B + C ──> C + D, and clients also trust A ──> C + D
+//! ```
 
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{
@@ -16,7 +23,9 @@ use rcgen::{
 };
 use telemetry::Secret;
 
-use crate::certificates::x509::{CertifiedKey, EARLIER, fingerprint, is_due, life, set_life};
+use crate::certificates::x509::{
+    CertifiedKey, EARLIER, chain, fingerprint, is_due, life, set_life,
+};
 use crate::error::CertificateError;
 
 /// How long sidecars and the operator trust a successor before it signs. A changed Secret reaches a pod within two
@@ -38,6 +47,8 @@ pub struct CertificateAuthority {
     pub next: Option<CertifiedKey>,
     /// All trusted certificates, as PEM. They include the previous CA, whose signatures are still in use.
     pub trusted: String,
+    /// The certificates, as PEM, of the CAs that may have leaked. Empty once no member trusts them.
+    pub retired: String,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -77,13 +88,52 @@ impl CaOptions<'_> {
 impl CertificateAuthority {
     pub fn first(options: &CaOptions<'_>, now: Timestamp) -> Result<Self, CertificateError> {
         let current = make(options.name, options.life, now)?;
-        let first = Self { trusted: current.certificate.clone(), current, next: None };
+        let first = Self {
+            trusted: current.certificate.clone(),
+            current,
+            next: None,
+            retired: String::new(),
+        };
         Ok(first.rotated(options, now)?.unwrap_or(first))
     }
 
-    /// Whether two thirds of its life are over, so that the successor has to sign.
+    /// Whether it is retired or two thirds of its life are over, so that the successor has to sign.
     pub fn is_due(&self, now: Timestamp) -> Result<bool, CertificateError> {
-        Ok(is_due(life(WHAT, &self.current.certificate)?, now))
+        Ok(self.is_retired(&self.current.certificate)
+            || is_due(life(WHAT, &self.current.certificate)?, now))
+    }
+
+    /// Retires all that is trusted now. The successor's key is in the same Secret, so it may have leaked too.
+    #[must_use]
+    pub fn retire(self) -> Self {
+        Self { retired: self.trusted.clone(), next: None, ..self }
+    }
+
+    /// Whether the CA that signs was made before this time.
+    pub fn is_older_than(&self, time: Timestamp) -> bool {
+        !life(WHAT, &self.current.certificate)
+            .is_ok_and(|(begin, _)| time.duration_since(begin) <= EARLIER)
+    }
+
+    fn is_retired(&self, certificate: &str) -> bool {
+        self.retired.contains(certificate.trim())
+    }
+
+    /// The CAs whose clients a member that starts now accepts.
+    pub fn accepted(&self) -> String {
+        if self.retired.is_empty() || self.is_retired(&self.current.certificate) {
+            return self.trusted.clone();
+        }
+        chain::each(&self.trusted)
+            .filter(|one| !self.is_retired(one))
+            .flat_map(|one| [one, "\n"])
+            .collect()
+    }
+
+    /// The [fingerprints](fingerprint) of the CAs that members must forget now.
+    pub fn unwanted(&self) -> Vec<String> {
+        let is_replaced = !self.is_retired(&self.current.certificate);
+        chain::each(&self.retired).filter(|_| is_replaced).map(fingerprint).collect()
     }
 
     /// The CA with the successor that it lacks, or with the one that signs from now on. `None` if nothing
@@ -97,19 +147,32 @@ impl CertificateAuthority {
         let Some(next) = &self.next else {
             let life = match options.trusted_by {
                 TrustedBy::Sidecars if !is_due => return Ok(None),
-                TrustedBy::Sidecars => options.life,
-                // It signs when most of this CA's life is over.
-                TrustedBy::Members(_) => options.life * 2,
+                TrustedBy::Members(_) if !self.is_retired(&self.current.certificate) => {
+                    // It signs when most of this CA's life is over.
+                    options.life * 2
+                }
+                _ => options.life,
             };
             let next = make(options.name, life, now)?;
             let trusted = format!("{}{}", self.trusted, next.certificate);
-            return Ok(Some(Self { current: self.current.clone(), next: Some(next), trusted }));
+            return Ok(Some(Self { next: Some(next), trusted, ..self.clone() }));
         };
+        if let (TrustedBy::Members(pods), unwanted @ [_, ..]) =
+            (options.trusted_by, self.unwanted().as_slice())
+            && !pods.iter().any(|pod| unwanted.iter().any(|one| pod.contains(one)))
+        {
+            return Ok(Some(Self {
+                trusted: self.accepted(),
+                retired: String::new(),
+                ..self.clone()
+            }));
+        }
         if !is_due || !options.is_trusted(next, now)? {
             return Ok(None);
         }
         let trusted = format!("{}{}", next.certificate, self.current.certificate);
-        let signs = Self { current: next.clone(), next: None, trusted };
+        let signs =
+            Self { current: next.clone(), next: None, trusted, retired: self.retired.clone() };
         Ok(Some(signs.rotated(options, now)?.unwrap_or(signs)))
     }
 

@@ -111,3 +111,41 @@ fn a_chain_that_leads_back_to_itself_and_has_no_end_is_read_once() {
     assert!((1..=2).contains(&links.len()), "{links:?}");
     assert_eq!(chain::ending(&own, "", "2026-12-20T10:00:00Z".parse().unwrap()), None);
 }
+
+#[test]
+fn no_ca_of_a_leaked_secret_is_trusted_after_two_rounds_of_new_pods() {
+    let step = |ca: &CertificateAuthority, pods: &[String]| {
+        let options =
+            ca::CaOptions { name: "kv", life: YEAR * 10, trusted_by: ca::TrustedBy::Members(pods) };
+        ca.rotated(&options, now()).unwrap().unwrap_or_else(|| ca.clone())
+    };
+    let options =
+        ca::CaOptions { name: "kv", life: YEAR * 10, trusted_by: ca::TrustedBy::Members(&[]) };
+    let leaked = CertificateAuthority::first(&options, now()).unwrap();
+    let has_leaked = |bundle: &str| chain::each(&leaked.trusted).any(|one| bundle.contains(one));
+    let mut pods = [leaked.annotation(), leaked.annotation()];
+    let mut ca = step(&leaked.clone().retire(), &pods);
+    for pod in 0..2 {
+        assert!(
+            ca.current == leaked.current
+                && ca.awaited(now()).unwrap().is_some()
+                && ca.unwanted().is_empty()
+        );
+        assert!(
+            ca.accepted().contains(&leaked.current.certificate),
+            "the operator still has such a certificate"
+        );
+        pods[pod] = ca.annotation();
+        ca = step(&ca, &pods);
+    }
+    for pod in 0..2 {
+        assert!(
+            !has_leaked(&ca.accepted()) && ca.accepted().contains(ca.current.certificate.trim())
+        );
+        assert!(has_leaked(&ca.trusted), "a member may still serve the old certificate");
+        assert!(ca.unwanted().iter().any(|one| pods[pod].contains(one)));
+        pods[pod] = ca.annotation();
+        ca = step(&ca, &pods);
+    }
+    assert!(ca.retired.is_empty() && !has_leaked(&ca.trusted) && step(&ca, &pods) == ca);
+}

@@ -10,6 +10,7 @@ use crate::apply::quota::is_exceeded;
 use crate::apply::step::StepRunner;
 use crate::apply::{authentication, end_members, leave_adopted};
 use crate::clock::now;
+use crate::controllers::cluster::authentication::declared_users;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context, decide};
 use crate::controllers::frozen_users;
@@ -41,7 +42,10 @@ pub async fn take(
         return Ok((decided, Ok(None)));
     }
     let last = &mut history.authentication;
-    let held = Box::pin(authentication::before_clients(&decided.current, &step, last)).await;
+    let mut held = Box::pin(authentication::before_clients(&decided.current, &step, last)).await;
+    if matches!(held, Ok(None)) && authentication::admits_clients(&decided.current, &step) {
+        held = Box::pin(declared_users(&decided, ctx, &mut history.users).before_clients()).await;
+    }
     if !matches!(held, Ok(None)) {
         return Ok((decided, held));
     }

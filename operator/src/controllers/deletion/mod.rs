@@ -183,7 +183,9 @@ impl Deletion<'_> {
         let known = match recorded(self.cluster) {
             Some(known) => known,
             // The minute begins before the first call to the sidecar.
-            None => match record(self.cluster, next_step::begin(clock::now()), self.ctx).await {
+            None => match Box::pin(record(self.cluster, next_step::begin(clock::now()), self.ctx))
+                .await
+            {
                 Err(error) if is_refused(&error) => {
                     unwritable = Some(error);
                     next_step::begin(self.since())
@@ -212,7 +214,7 @@ impl Deletion<'_> {
             (DeletionStep::Wait, _) => Ok(Action::requeue(AGAIN)),
             (DeletionStep::Record(_), Some(error)) => self.without_status(task, &error).await,
             (DeletionStep::Record(progress), None) => {
-                match record(self.cluster, progress, self.ctx).await {
+                match Box::pin(record(self.cluster, progress, self.ctx)).await {
                     Err(error) if is_refused(&error) => self.without_status(task, &error).await,
                     recorded => recorded,
                 }

@@ -37,9 +37,10 @@ impl LastAuthentication {
         self.seen = Some((now, wanted));
     }
 
-    /// Whether this process has enabled authentication in this etcd cluster.
-    pub fn has_enabled(&self, cluster_id: u64) -> bool {
-        self.enabled_in == Some(cluster_id)
+    /// Whether the status says that authentication is on, or this process has enabled it in this etcd cluster.
+    pub fn is_on(&self, current: &ClusterState) -> bool {
+        let etcd = current.etcd.list.as_ref().map(|(members, _)| members.cluster_id.0);
+        was_on(current) || etcd.is_some() && self.enabled_in == etcd
     }
 
     pub fn note_enabled(&mut self, cluster_id: u64) {

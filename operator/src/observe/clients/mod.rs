@@ -2,6 +2,7 @@
 
 pub mod client_access;
 pub mod client_service;
+pub mod declared_users;
 pub mod foreign_services;
 pub mod known_user;
 pub mod last_authentication;

@@ -29,7 +29,7 @@ use crate::resources::placement::required_rules;
 const CROWDED: &str = "anti-affinity rules";
 
 /// The revisions of the members, by number, without members whose image has no known version. Pods
-/// whose UID is in `outdated_pods` are to be recreated for their certificates.
+/// whose UID is in `outdated_pods` are to be recreated for their certificates, or to end their watches.
 pub fn rollout(
     pods: &BTreeMap<u32, Arc<Pod>>,
     claims: &MemberVolumes,

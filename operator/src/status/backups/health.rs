@@ -90,6 +90,13 @@ pub(super) fn find(
         paused,
         state.shortage.as_deref(),
     ]);
+    let has_users =
+        draft.status.records().is_authenticated && !backup.policy.suspend && !is_hibernated;
+    let declared = report.filter(|_| has_users).and_then(proof::pending_spec);
+    let unsaved = report.and_then(proof::pending).or(declared);
+    draft.add(
+        unsaved.map(|it| Problem::new(Reason::UsersUnsaved, format!("{it}; a backup is due"))),
+    );
     draft.add((reason == Reason::NoBackupYet).then(|| Problem::new(reason, &message)));
     draft.state(BACKUP_HEALTHY, TRUE, reason, message);
 }

@@ -48,6 +48,14 @@ pub(super) fn pending(report: &Report) -> Option<String> {
     Some(unsaved_users(report)?.problem.message)
 }
 
+/// The same for a rebuild, which takes the declared users from the spec and the Secrets in the newest backup.
+pub(super) fn pending_spec(report: &Report) -> Option<String> {
+    let changed = report.settings_changed.max(report.files_changed)?;
+    let message =
+        "the spec or a Secret has changed since the newest backup, so a rebuild would undo that";
+    (changed >= report.store.plan()?.started).then(|| message.to_owned())
+}
+
 /// Whether the gap refutes that every moment up to now can be restored. A log that is merely behind says where it ends.
 pub(super) fn breaks_range(gap: &Gap) -> bool {
     matches!(gap.rule, Rule::History | Rule::Reported | Rule::Objects)

@@ -56,7 +56,11 @@ const BREAKAGES: [&[Breakage]; 6] = [
 
 const GROUPS: [&[Kind]; 17] = [
     &[(2, |_| Operation::Scale), (2, |_| Operation::Restart), (1, |_| Operation::Upgrade)],
-    &[(4, restore), (1, |_| Operation::BackUp)],
+    &[
+        (4, restore),
+        (1, |_| Operation::BackUp),
+        (4, |rng| Operation::ChangeUsers { removes: rng.bool() }),
+    ],
     &[(6, recreate)],
     &[(3, |_| Operation::Hibernate), (1, |_| Operation::Pause), (2, |_| Operation::Resume)],
     &[(4, change), (1, |_| Operation::RotateKey), (1, |_| Operation::Drill)],
@@ -256,6 +260,7 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
     let is_repeated = last_edit == Some(operation);
     match operation {
         Operation::PromoteCopy => has_copy && !has_faults,
+        Operation::ChangeUsers { .. } => is_on(Feature::Passwords) && !has_faults,
         Operation::AddVolumes => !has_volumes,
         Operation::ChangeClass => has_volumes,
         Operation::AllowPlainClients => !is_repeated,
@@ -494,6 +499,7 @@ mod tests {
             include_str!("../../kubernetes/rehearsal-without-git.json"),
             include_str!("../../kubernetes/broken-members.json"),
             include_str!("../../kubernetes/full-database.json"),
+            include_str!("../../kubernetes/tenants.json"),
         ];
         let fixed: Vec<Plan> = files.iter().map(|it| serde_json::from_str(it).unwrap()).collect();
         for plans in [fixed, (0..200).map(plan).collect()] {

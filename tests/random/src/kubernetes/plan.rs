@@ -125,6 +125,10 @@ pub enum Operation {
     DeleteObject {
         of_log: bool,
     },
+    /// Declares a user. If there is one, rotates or removes it.
+    ChangeUsers {
+        removes: bool,
+    },
     /// Changes root's password in etcd, and then in its Secret.
     ChangePassword,
     /// Reverts the only member's volume, loses that member, and chooses a history with the annotation `recover-from`.

@@ -145,6 +145,7 @@ impl World<'_> {
         Box::pin(self.judge_loss_report(&work)).await?;
         self.judge_backups(&work).await?;
         Box::pin(self.judge_ports()).await?;
+        Box::pin(self.judge_tenants()).await?;
         if let Some(stored) = work.stored.filter(|_| work.restores.is_empty()) {
             self.judge_later_data(stored).await?;
         }

@@ -163,6 +163,7 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::Empty { store } => world.empty(store).await,
         Operation::Remove { store } => world.remove(store).await,
         Operation::DeleteObject { of_log } => world.delete_object(of_log).await,
+        Operation::ChangeUsers { removes } => Box::pin(world.change_users(removes)).await,
         Operation::ChangePassword => world.change_password().await,
         Operation::RevertVolume { chooses_present } => world.revert_volume(chooses_present).await,
         Operation::Hang => Ok(world.hang()),

@@ -68,6 +68,8 @@ pub struct World<'a> {
     pub undone: BTreeSet<StateId>,
     pub checkpoints: Vec<Checkpoint>,
     pub judged: JudgedReports,
+    /// What the Secret of a declared user held before it was rotated or removed.
+    pub revoked: Vec<BTreeMap<String, String>>,
     /// Since when the status has had the same fault in its questions, and that fault.
     pub misasked: Option<(Instant, String)>,
 
@@ -177,6 +179,7 @@ impl<'a> World<'a> {
             undone: BTreeSet::new(),
             checkpoints: Vec::new(),
             judged: JudgedReports::default(),
+            revoked: Vec::new(),
             faults: Vec::new(),
             lost_keys: String::new(),
             last_fault: None,

@@ -29,8 +29,11 @@ impl BackupFacts {
     pub fn expected(spec: &ClusterSpec) -> Self {
         let encryption = spec.backup.as_ref().and_then(|policy| policy.encryption.as_ref());
         let includes_secrets = encryption.is_some_and(|it| it.include_secrets);
-        let is_saved = |secret: &SavedSecret| {
-            includes_secrets && (*secret != SavedSecret::Root || spec.auth.is_some())
+        let is_saved = |secret: &SavedSecret| match secret {
+            _ if !includes_secrets => false,
+            SavedSecret::Root => spec.auth.is_some(),
+            SavedSecret::Users => !spec.declared_users().is_empty(),
+            _ => true,
         };
         let clients = ClientSettings::of(spec);
         Self {

@@ -10,7 +10,7 @@ use crate::sidecar_protocol::report::{CheckResults, Report};
 
 /// The time that a repair gets before its gap is reported.
 pub(crate) const GRACE: SignedDuration = SignedDuration::from_mins(2);
-/// Changed attachments cause at most one backup in this time, and so do changed users.
+/// Changed attachments cause at most one backup in this time. Changed users get no longer.
 const CHANGE_DELAY: SignedDuration = SignedDuration::from_mins(5);
 /// A new process gets this long to start the backup for an old change.
 const STARTUP: SignedDuration = SignedDuration::from_mins(1);
@@ -93,7 +93,7 @@ fn broken(report: &Report, facts: &Facts) -> Vec<Gap> {
     let why = "an attached file or Secret has changed since the newest backup";
     gaps.extend(unsaved_attachment(report, report.files_changed, why));
     // Members get their new settings only once they run.
-    let why = "spec.TLS or spec.storage has changed since the newest backup";
+    let why = "spec.TLS, spec.storage or spec.auth.users has changed since the newest backup";
     gaps.extend(unsaved_attachment(
         report,
         report.settings_changed.filter(|_| !facts.is_down),
@@ -172,11 +172,12 @@ fn of_store(check: &StoreCheck, facts: &Facts) -> Vec<Gap> {
     gaps
 }
 
-/// The gap while the newest backup lacks a change of the users. The change log orders that backup itself.
+/// The gap while the newest backup lacks a change of the users. The sidecar orders that backup itself.
 pub fn unsaved_users(report: &Report) -> Option<Gap> {
     let changed = report.users_changed?;
     let plan = report.store.plan()?;
-    let message = "users or roles have changed since the newest backup, so a recovery would undo that; take a backup";
+    let message =
+        "users or roles have changed since the newest backup, so a recovery would undo that";
     let gap = Gap::new(Rule::Credentials, NOT_RECOVERABLE, message.to_owned());
     (changed.as_second() > plan.started.as_second())
         .then(|| Gap { due: Some(change_due(report, changed)), ..gap })

@@ -166,8 +166,22 @@ reasons! {
          `jwt.signMethod`.";
       ClientsRefused => [DEGRADED, Clients, Attention, Own]
         "The clients' user is missing or [has no permissions](tls.md#after-a-restore).",
-        "Set `spec.auth.enabled: true`. If it is set, run `kubectl etcd ctl kv -- user grant-role kv-client ROLE`, \
-         and take a backup.";
+        "Set `spec.auth.enabled: true`. If it is set, give `kv-client` its prefixes in `spec.auth.users`.";
+      ApplyingUsers => [AUTH_READY, Progress, Work, IfStalled]
+        "The operator is applying `spec.auth.users`.", "Wait, or resume a paused or hibernated cluster.";
+      UsersNotApplied => [AUTH_READY, Members, Arrival, Own]
+        "The operator cannot apply `spec.auth.users`, or cannot write a user's Secret.", "Correct what the message names.";
+      UserExists => [AUTH_READY, Members, User, Own]
+        "`spec.auth.users` names a user that was made by hand.",
+        "Rename the entry, or [take the user over](tls.md#users-that-were-made-by-hand) with `kubectl etcd resolve kv`.";
+      Rotating => [NONE, Progress, Work, IfStalled]
+        "[Credentials are being replaced](tls.md#if-a-secret-has-leaked), and the old ones may still work.",
+        "Wait. If that needs attention, fix what the message says it is waiting for.";
+      RotationRefused => [NONE, Notice, Attention, Own]
+        "An annotation requests a rotation, but there is nothing of that kind to replace.",
+        "Correct or remove the annotation that the message names.";
+      UsersUnsaved => [NONE, Progress, Time, Quiet]
+        "Users, roles, the spec or a saved Secret have changed since the newest backup.", "Wait for the backup that the sidecar takes.";
       AuthWaiting = "Waiting" => [AUTH_READY, Notice, Time, Quiet]
         "A change of `auth.enabled` has not been applied or backed up yet.",
         "Fix what the message says it is waiting for.";
@@ -193,7 +207,7 @@ reasons! {
         "An earlier cluster of this name has left [later data](status.md#later-data) in a store.",
         "[Restore or decline that data](runbook.md#etcdlaterdata).";
       LossUnacknowledged => [WRITES_LOST, Data, Attention, Quiet]
-        "An automatic recovery has lost writes.",
+        "An automatic recovery has lost writes, or changes to users.",
         "[Check what was lost, and acknowledge it](runbook.md#etcdclusterrecovered).";
       OtherData => [LATER_DATA, Data, Attention, As(LATER_DATA)]
         "Another cluster, such as a rehearsal, has written under this name, so a rebuild would restore it or wait.",

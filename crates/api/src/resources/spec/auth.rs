@@ -1,11 +1,11 @@
-//! Authentication: whether it is on, and the etcd user of the operator.
+//! Authentication: whether it is on, the etcd user of the operator, and the users of applications.
 
 use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "crd")]
 use crate::resources::rules;
 
-/// Authentication in etcd, and the etcd user of the operator and the backup sidecar.
+/// Authentication in etcd, and its users.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -40,4 +40,59 @@ pub struct AuthPolicy {
         schemars(length(max = 253), extend("x-kubernetes-validations" = rules::SECRET_NAME))
     )]
     pub root_secret: Option<String>,
+
+    /// The users of applications, at most 250. Each gets the Secret CLUSTER-user-NAME, with the keys of
+    /// CLUSTER-connection. Needs enabled: true.
+    ///
+    /// The operator corrects their permissions and passwords, also after a restore. If you remove an entry, it deletes
+    /// the user and its Secret. An entry named CLUSTER-client sets the permissions of the user in CLUSTER-connection,
+    /// which stay if you remove that entry.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(extend(
+            "maxItems" = 250,
+            "x-kubernetes-list-type" = "map",
+            "x-kubernetes-list-map-keys" = ["name"],
+            "x-kubernetes-validations" = rules::USERS
+        ))
+    )]
+    pub users: Vec<DeclaredUser>,
+}
+
+/// A user of etcd, and the keys that it may use.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub struct DeclaredUser {
+    /// Its name. In etcd it gets a suffix when it is rotated, or removed and added again.
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(max = 55), extend("x-kubernetes-validations" = rules::USER_NAME))
+    )]
+    pub name: String,
+
+    /// The prefixes of the keys that it may read and write. All users together may have 1000 prefixes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(
+            length(max = 32),
+            inner(length(max = 200)),
+            extend("x-kubernetes-validations" = rules::PREFIXES)
+        )
+    )]
+    pub read_write: Vec<String>,
+
+    /// The prefixes of the keys that it may only read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(
+            length(max = 32),
+            inner(length(max = 200)),
+            extend("x-kubernetes-validations" = rules::PREFIXES)
+        )
+    )]
+    pub read: Vec<String>,
 }

@@ -109,8 +109,7 @@ pub struct BackupPolicy {
     /// also takes one after a recovery or a restore, with the reason on-demand, and new writes can be restored once
     /// that is stored. Without a log, a restore takes a backup too, but a recovery waits for the schedule.
     ///
-    /// The log does not record users and roles. The sidecar notices a change to them within ten seconds and takes a
-    /// backup: at most one in five minutes, but at once when authentication is turned on. That backup is used for the
+    /// The log does not record users and roles, so a change to them causes a backup. That backup is used for the
     /// revisions since the change, unless it would drop passwords. The first backup with authentication stays as long
     /// as the log.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,5 +1,7 @@
 //! `status.records`.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
@@ -61,7 +63,16 @@ pub struct Records {
     /// The last recovery that ended below seenRevision, until that is acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_changes: Option<LostChanges>,
-    /// True while lostChanges or droppedChanges waits for an acknowledgement.
+    /// The revision of etcd's users and roles that the backup sidecar has last seen since the last restore.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auth_revision: Option<i64>,
+    /// When a recovery last ended below authRevision, until that is acknowledged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost_users: Option<Time>,
+    /// The annotations that request a rotation, each with the last value for which it is complete.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub rotations: BTreeMap<String, String>,
+    /// True while lostChanges, droppedChanges or lostUsers waits for an acknowledgement.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub loss_unacknowledged: bool,
     /// When the last recovery from a lost quorum finished. Restores that you request do not count.

@@ -22,6 +22,7 @@ fn one(start: &str) -> Candidate {
     Candidate {
         id: BackupId::new(revision, start),
         is_damaged: false,
+        is_for_users: false,
         has_successor: false,
         locked_until: None,
     }
@@ -204,6 +205,23 @@ fn what_is_pinned_stays_and_what_is_locked_goes_later() {
     assert_eq!((after[2].fate, after[2].why.as_str()), (Fate::Delete, "no rule keeps it"));
 }
 
+#[test]
+fn backups_for_users_displace_only_each_other() {
+    let at = |minute: u8, is_for_users| Candidate {
+        is_for_users,
+        ..one(&format!("2026-11-24T11:{minute}:00Z"))
+    };
+    let policy = Policy { keep_last: Some(2), ..Policy::default() };
+    let mut all = vec![at(10, false), at(11, false), at(12, false)];
+    all.extend((20..25).map(|minute| at(minute, true)));
+    let expected = |minutes: &[u8]| {
+        kept(&minutes.iter().map(|it| at(*it, false)).collect::<Vec<_>>(), &Policy::default())
+    };
+    assert_eq!(kept(&all, &policy), expected(&[11, 12, 23, 24]));
+    all.extend([at(30, false), at(31, false)]);
+    assert_eq!(kept(&all, &policy), expected(&[30, 31]));
+}
+
 fn candidates() -> impl Strategy<Value = Vec<Candidate>> {
     let candidate = (0_u64..60, 0_i64..90 * 24, any::<bool>(), 0_u8..8).prop_map(
         |(revision, hour, half, damage)| {
@@ -213,6 +231,7 @@ fn candidates() -> impl Strategy<Value = Vec<Candidate>> {
             Candidate {
                 id: BackupId::new(revision, start),
                 is_damaged: damage == 0,
+                is_for_users: damage == 1,
                 has_successor: false,
                 locked_until: None,
             }

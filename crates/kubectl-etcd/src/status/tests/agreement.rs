@@ -116,7 +116,7 @@ proptest! {
         for it in status.conditions.iter().filter(|it| it.message != "fine") {
             let source = problems.iter().find(|problem| problem.message == it.message).unwrap();
             prop_assert_eq!(source.reason.name(), &it.reason);
-            let is_expected = [READY, RECONCILING].contains(&&*it.type_) || source.reason == Reason::NoDrillYet;
+            let is_expected = [READY, RECONCILING].contains(&&*it.type_) || matches!(source.reason, Reason::NoDrillYet | Reason::ApplyingUsers);
             prop_assert!(fails_strict || is_expected, "{it:?}");
         }
         for problem in problems.iter().filter(|it| !["", READY].contains(&it.condition())) {
