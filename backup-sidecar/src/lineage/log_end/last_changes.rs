@@ -70,8 +70,8 @@ impl LastChanges {
 /// All pieces that lead up to `tip` without a gap, last first, each with its stored size.
 pub(crate) fn pieces_before(tip: Step, runs: &[Run]) -> Vec<(Step, u64)> {
     let (mut found, mut first_revision) = (Vec::new(), tip.piece.first);
-    let origin = log::origin(runs, tip.run);
-    let linked = runs.iter().rev().filter(|run| log::origin(runs, run.id) == origin);
+    let origin = log::origins(runs);
+    let linked = runs.iter().rev().filter(|run| origin(run.id) == origin(tip.run));
     let pieces = linked.flat_map(|run| run.pieces.iter().rev().map(|piece| (run.id, piece)));
     for (run, piece) in pieces.filter(|(_, piece)| !piece.name.is_empty()) {
         // Pieces can overlap, as after a merge, so take only one that ends right before those found so far.

@@ -103,8 +103,8 @@ impl Reader {
         let logs = vec![Log::read(&*source, snapshot.uid.clone(), Moment::Latest).await?];
         let mut runs = Timeline { snapshots: Vec::new(), logs }.runs(&snapshot);
         if let Some(known) = plan.pieces.last().map(|step| step.run).or(snapshot.run) {
-            let all = runs.clone();
-            runs.retain(|run| log::origin(&all, run.id) == log::origin(&all, known));
+            let origin = log::origins(&runs);
+            runs.retain(|run| origin(run.id) == origin(known));
         }
         let has = |after, until| log::path(&runs, after, until).is_ok();
         let after = (revision.saturating_sub(count)..revision).find(|it| has(*it, revision));

@@ -197,9 +197,10 @@ fn good<'a>(timeline: &'a Timeline, backup: &Backup) -> Option<&'a Snapshot> {
 /// started again, or its beginning has expired.
 fn lost(timeline: &Timeline, choice: &Choice<'_>, since: &[Step]) -> Option<String> {
     let runs = timeline.runs(choice.snapshot);
-    let origin = log::origin(&runs, choice.pieces.last()?.run);
+    let origin_of = log::origins(&runs);
+    let origin = origin_of(choice.pieces.last()?.run);
     let behind = since.iter().filter(|step| step.piece.last > choice.revision);
-    let behind = behind.filter(|step| log::origin(&runs, step.run) == origin);
+    let behind = behind.filter(|step| origin_of(step.run) == origin);
     let last = behind.map(|step| step.piece.first.saturating_sub(1)).min()?;
     missing(choice, last)
 }
@@ -208,8 +209,9 @@ fn lost(timeline: &Timeline, choice: &Choice<'_>, since: &[Step]) -> Option<Stri
 /// there are lost if the same chain still has a piece before them.
 fn lost_at_end(timeline: &Timeline, choice: &Choice<'_>, next: &Snapshot) -> Option<String> {
     let runs = timeline.runs(choice.snapshot);
-    let origin = log::origin(&runs, next.run?);
-    let chain = runs.iter().filter(|run| log::origin(&runs, run.id) == origin);
+    let origin_of = log::origins(&runs);
+    let origin = origin_of(next.run?);
+    let chain = runs.iter().filter(|run| origin_of(run.id) == origin);
     chain.flat_map(|run| &run.pieces).find(|listed| listed.name.last == choice.revision)?;
     missing(choice, next.position?.revision)
 }

@@ -154,7 +154,8 @@ fn went_back(lower: &Mark, higher: &Mark) -> Option<SignedDuration> {
 /// marks repeats the time of the piece before it.
 fn suspects<'a>(runs: &'a [Run], subject: &SampledMark) -> Vec<(RunId, &'a Listed)> {
     let mut suspects = Vec::new();
-    for run in runs.iter().filter(|run| log::origin(runs, run.id) == subject.origin) {
+    let origin = log::origins(runs);
+    for run in runs.iter().filter(|run| origin(run.id) == subject.origin) {
         for listed in &run.pieces {
             let time = listed.name.time;
             let mark_from_name = Mark { asked: time, answered: time, revision: listed.name.last };

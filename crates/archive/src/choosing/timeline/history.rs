@@ -11,7 +11,7 @@ use super::values::{Choice, Log, Snapshot, Timeline};
 use crate::choosing::refusal::Refusal;
 use crate::formats::{
     cluster::EtcdId,
-    log::{self, Run, RunId},
+    log::{self, Run, RunId, RunInfo},
 };
 
 /// What tells histories apart.
@@ -22,6 +22,26 @@ pub(super) struct HistoryId<'a> {
     etcd_cluster: Option<EtcdId>,
     /// The run that recorded the restore, if an earlier history has the same etcd cluster ID.
     first_run: Option<RunId>,
+}
+
+impl<'a> HistoryId<'a> {
+    /// Identifies the history of data that was written during `current_run`, by the last restore recorded up to that
+    /// run. A writer makes its run's ID sort after the earlier ones, even if its clock is wrong. If the run is unknown,
+    /// the last restore up to `time` decides, which relies on the clocks.
+    fn new<'b>(
+        uid: &'a str,
+        restores: impl Iterator<Item = &'b RunInfo>,
+        cluster: Option<EtcdId>,
+        current_run: Option<RunId>,
+        time: Timestamp,
+    ) -> Self {
+        let has_started = |run: &RunId| {
+            current_run.map_or(run.start() <= time, |current_run| *run <= current_run)
+        };
+        let restores = restores.filter(|info| Some(info.cluster.etcd_cluster_id) == cluster);
+        let first_run = restores.map(|info| info.run).filter(has_started).max();
+        Self { uid, etcd_cluster: cluster, first_run }
+    }
 }
 
 pub(super) struct History<'a> {
@@ -46,8 +66,16 @@ impl Timeline {
         let runs = self.logs.iter().filter(|log| log.uid == of.uid).flat_map(|log| &log.runs);
         let cluster_of = |run: &Run| run.info.as_ref().map(|info| info.cluster.etcd_cluster_id);
         let wanted = self.history_of(of);
-        let history =
-            |run: &Run| self.history(&of.uid, cluster_of(run), Some(run.id), run.id.start());
+        let restores: Vec<_> = self.restores(&of.uid).collect();
+        let history = |run: &Run| {
+            HistoryId::new(
+                &of.uid,
+                restores.iter().copied(),
+                cluster_of(run),
+                Some(run.id),
+                run.id.start(),
+            )
+        };
         runs.filter(|run| history(run) == wanted).cloned().collect()
     }
 
@@ -69,9 +97,7 @@ impl Timeline {
         self.history(&snapshot.uid, snapshot.etcd_cluster, snapshot.run, snapshot.id.start())
     }
 
-    /// Identifies the history of data that was written during `current_run`, by the last restore recorded up to that
-    /// run. A writer makes its run's ID sort after the earlier ones, even if its clock is wrong. If the run is unknown,
-    /// the last restore up to `time` decides, which relies on the clocks.
+    /// See [`HistoryId::new`].
     pub(super) fn history<'a>(
         &self,
         uid: &'a str,
@@ -79,15 +105,13 @@ impl Timeline {
         current_run: Option<RunId>,
         time: Timestamp,
     ) -> HistoryId<'a> {
-        let has_started = |run: &RunId| {
-            current_run.map_or(run.start() <= time, |current_run| *run <= current_run)
-        };
-        let runs = self.logs.iter().filter(|log| log.uid == uid).flat_map(|log| &log.runs);
-        let infos = runs.filter_map(|run| run.info.as_ref());
-        let restores = infos
-            .filter(|info| info.is_other_history && Some(info.cluster.etcd_cluster_id) == cluster);
-        let first_run = restores.map(|info| info.run).filter(has_started).max();
-        HistoryId { uid, etcd_cluster: cluster, first_run }
+        HistoryId::new(uid, self.restores(uid), cluster, current_run, time)
+    }
+
+    /// The runs that record a restore.
+    fn restores(&self, uid: &str) -> impl Iterator<Item = &RunInfo> {
+        let runs = self.logs.iter().filter(move |log| log.uid == uid).flat_map(|log| &log.runs);
+        runs.filter_map(|run| run.info.as_ref()).filter(|info| info.is_other_history)
     }
 
     pub(super) fn sound_backups(&self) -> impl Iterator<Item = &Snapshot> {
@@ -106,8 +130,8 @@ impl<'a> History<'a> {
     pub(super) fn with_log(&self, snapshot: &'a Snapshot, revision: u64) -> Option<Choice<'a>> {
         // Prefer the runs that share their origin with the backup's run. After a restore of etcd, other runs may have
         // the same revision numbers for other changes.
-        let origin = |run| log::origin(&self.runs, run);
-        let backup_origin = snapshot.run.map(origin);
+        let origin = log::origins(&self.runs);
+        let backup_origin = snapshot.run.map(&origin);
         let same_origin = self.runs.iter().filter(|run| Some(origin(run.id)) == backup_origin);
         let path = |runs: &[Run]| log::path(runs, snapshot.id.revision(), revision).ok();
         let (pieces, joint) = match path(&same_origin.cloned().collect::<Vec<_>>()) {

@@ -104,14 +104,15 @@ impl Snapshot {
     /// Drops the runs of another origin that ended before the origin of the backup's run started. If they have higher
     /// revisions than the backup, a restore has undone those changes.
     pub(super) fn continuing_runs(&self, runs: &[Run]) -> Vec<Run> {
-        let Some(origin) = self.run.map(|run| log::origin(runs, run)) else { return runs.to_vec() };
+        let origin_of = log::origins(runs);
+        let Some(origin) = self.run.map(&origin_of) else { return runs.to_vec() };
         let wrote_after_origin_began = |run: &Run| {
             run.pieces.iter().any(|piece| piece.name.time.as_second() > origin.start().as_second())
         };
         // Run IDs sort in the order in which the runs began.
         let may_continue = |run: &&Run| {
             let ended_before_origin = run.id < origin && !wrote_after_origin_began(run);
-            !ended_before_origin || log::origin(runs, run.id) == origin
+            !ended_before_origin || origin_of(run.id) == origin
         };
         runs.iter().filter(may_continue).cloned().collect()
     }

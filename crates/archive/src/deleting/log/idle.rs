@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 
 use super::retention::Expired;
-use crate::formats::log::{Run, RunId, Step, origin};
+use crate::formats::log::{Run, RunId, Step, origins};
 
 /// A younger run may still have a writer, which would take the deletion of its `run.json` for a loss of data.
 const SHORTEST_KEEP: SignedDuration = SignedDuration::from_hours(1);
@@ -72,8 +72,9 @@ pub fn run_to_continue(runs: &[Run], idle: RunId) -> RunId {
 /// The empty pieces from before `border` that lie between two others of their revision, which stay.
 fn surplus_pieces(runs: &[Run], expired: &BTreeSet<Step>, border: Timestamp) -> BTreeSet<Step> {
     let mut by_revision: BTreeMap<_, Vec<Step>> = BTreeMap::new();
+    let origin_of = origins(runs);
     for run in runs {
-        let origin = origin(runs, run.id);
+        let origin = origin_of(run.id);
         for listed in run.pieces.iter().filter(|it| it.name.is_empty() && it.modified < border) {
             let step = Step { piece: listed.name, run: run.id };
             if !expired.contains(&step) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::formats::log::{Listed, PieceName, Run, RunId, Step, lineage, origin, reach, tip};
+use crate::formats::log::{Coverage, Listed, PieceName, Run, RunId, Step, lineage, origins, tip};
 
 mod base;
 mod stretches;
@@ -47,9 +47,9 @@ pub fn expired(runs: &[Run], bases: &[Base], now: Timestamp, keep: SignedDuratio
             && (has_ended || first.map_or_else(continues_none, is_in))
             && !bases.iter().any(|base| base.is_read && follows(piece, base, bases))
     };
-    let mut expired = Expired::default();
+    let (mut expired, origin) = (Expired::default(), origins(runs));
     for (earlier_runs, run) in runs.iter().enumerate() {
-        let has_ended = !current.contains(&origin(runs, run.id));
+        let has_ended = !current.contains(&origin(run.id));
         let over = run.pieces.iter().filter(|listed| is_over(listed, has_ended));
         let over = over.map(|listed| Step { piece: listed.name, run: run.id });
         let over: Vec<_> = over.filter(|step| !staying.contains(&Some(*step))).collect();
@@ -123,7 +123,7 @@ pub fn discontinued(runs: &[Run], bases: &[Base], now: Timestamp) -> Expired {
 /// clock, and may have higher revisions from an earlier history.
 fn current(runs: &[Run], since: Timestamp) -> BTreeSet<RunId> {
     let later = runs.iter().filter(|run| run.pieces.iter().any(|it| it.modified >= since));
-    later.chain(runs.last()).map(|run| origin(runs, run.id)).collect()
+    later.chain(runs.last()).map(|run| run.id).map(origins(runs)).collect()
 }
 
 /// Whether the piece leads from this backup to the next sound one.
@@ -176,11 +176,13 @@ pub struct Reach {
 pub fn holes(runs: &[Run], bases: &[Base]) -> Reach {
     let mut sound: Vec<_> = bases.iter().filter(|base| base.is_sound).collect();
     sound.sort_unstable_by_key(|base| std::cmp::Reverse((base.start, base.revision)));
-    let mut found = Reach { stretches: stretches::find(runs, bases), ..Reach::default() };
+    let coverage = Coverage::of(runs);
+    let mut found =
+        Reach { stretches: stretches::find(runs, &coverage, bases), ..Reach::default() };
     // The oldest restorable revision after `base`, and the start time of the backup that follows `base`.
     let mut later: Option<(u64, Timestamp)> = None;
     for base in sound {
-        let (end, time) = reach(runs, base.revision);
+        let (end, time) = coverage.reach(base.revision);
         match later.filter(|(oldest, _)| end.saturating_add(1) < *oldest) {
             Some((oldest, to)) => {
                 let (first, last) = (end.saturating_add(1), oldest.saturating_sub(1));

@@ -1,6 +1,8 @@
 //! Finds the pieces that lead from one revision to another. Pure functions of the pieces' names.
+//!
+//! `runs` must be sorted by ID, as in a listing. Each restart of the writer adds one, so there may be thousands.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
@@ -24,7 +26,7 @@ pub struct Step {
 /// are never mixed. The newest run that covers the whole range is chosen.
 pub fn path(runs: &[Run], after: u64, until: u64) -> Result<Vec<Step>> {
     let (mut furthest, mut last) = (after, until);
-    for run in runs.iter().rev() {
+    for run in branches(runs) {
         let sequence = Sequence::find(lineage(runs, run), after, until);
         if sequence.end >= until {
             return Ok(sequence.steps);
@@ -46,15 +48,59 @@ pub fn tip(runs: &[Run]) -> Option<Step> {
     })
 }
 
-/// The last revision that the log reaches from `after` without a gap, and the time of the last mark at that revision.
-pub(crate) fn reach(runs: &[Run], after: u64) -> (u64, Option<Timestamp>) {
-    let ends = runs.iter().map(|run| {
-        let steps = lineage(runs, run);
-        let end = Sequence::find(steps.clone(), after, u64::MAX).end;
-        let at_end = steps.iter().filter(|step| step.piece.last == end);
-        (end, at_end.map(|step| step.piece.time).max())
-    });
-    ends.max().unwrap_or((after, None))
+/// The ranges of revisions that one lineage has without a gap: the first, the last, and the time of the last mark at that.
+pub(crate) struct Coverage(Vec<(u64, u64, Timestamp)>);
+
+impl Coverage {
+    pub(crate) fn of(runs: &[Run]) -> Self {
+        let mut all = Vec::new();
+        for run in branches(runs) {
+            let mut steps = lineage(runs, run);
+            steps.sort_unstable();
+            let mut ranges: Vec<(u64, u64, Timestamp)> = Vec::new();
+            for PieceName { first, last, time, .. } in steps.into_iter().map(|step| step.piece) {
+                match ranges.last_mut().filter(|(_, end, _)| first <= end.saturating_add(1)) {
+                    Some((_, end, latest)) => (*end, *latest) = (*end, *latest).max((last, time)),
+                    None => ranges.push((first, last, time)),
+                }
+            }
+            all.append(&mut ranges);
+        }
+        Self(all)
+    }
+
+    /// The last revision that the log reaches from `after` without a gap, and the time of the last mark at that revision.
+    pub(crate) fn reach(&self, after: u64) -> (u64, Option<Timestamp>) {
+        let touching = self
+            .0
+            .iter()
+            .filter(|(first, last, _)| *first <= after.saturating_add(1) && *last >= after);
+        touching.map(|(_, last, time)| (*last, Some(*time))).max().unwrap_or((after, None))
+    }
+}
+
+/// The runs, newest first, without those whose whole lineage is part of a newer one's.
+fn branches(runs: &[Run]) -> impl Iterator<Item = &Run> {
+    // For each run, the highest revision at which a newer one continues it.
+    let mut continued: BTreeMap<RunId, u64> = BTreeMap::new();
+    runs.iter().rev().filter(move |run| {
+        let before = run.info.as_ref().and_then(|info| info.continues.as_ref());
+        let last_start = own(run).map(|step| step.piece.first).max();
+        let reaches =
+            |run: RunId, revision| continued.get(&run).is_some_and(|end| Some(*end) >= revision);
+        let is_included = reaches(run.id, last_start.max(before.map(|place| place.revision)))
+            || last_start.is_none()
+                && before.is_some_and(|place| reaches(place.run, Some(place.revision)));
+        if let Some(place) = before {
+            let end = continued.entry(place.run).or_default();
+            *end = place.revision.max(*end);
+        }
+        !is_included
+    })
+}
+
+fn find(runs: &[Run], id: RunId) -> Option<&Run> {
+    runs.get(runs.binary_search_by_key(&id, |run| run.id).ok()?)
 }
 
 /// The non-empty pieces of a run and of the runs that it continues.
@@ -65,20 +111,26 @@ pub(crate) fn lineage(runs: &[Run], run: &Run) -> Vec<Step> {
         steps.extend(own(run).filter(|step| step.piece.first <= end));
         let before = run.info.as_ref().and_then(|info| info.continues.as_ref());
         end = before.map_or(end, |place| place.revision.min(end));
-        next = before.and_then(|place| runs.iter().find(|run| run.id == place.run));
+        next = before.and_then(|place| find(runs, place.run));
     }
     steps
 }
 
-/// The earliest known run in the chain of `run`. Runs with the same origin share one history. `runs` must be sorted by
-/// ID, as in a listing.
+/// The earliest known run in the chain of `run`. Runs with the same origin share one history.
 pub fn origin(runs: &[Run], run: RunId) -> RunId {
-    let before = |id: &RunId| {
-        let run = runs.get(runs.binary_search_by_key(id, |run| run.id).ok()?)?;
-        Some(run.info.as_ref()?.continues.as_ref()?.run)
-    };
+    let before = |id: &RunId| Some(find(runs, *id)?.info.as_ref()?.continues.as_ref()?.run);
     // The limit ends a cycle of runs that continue each other.
     std::iter::successors(Some(run), before).take(runs.len() + 1).last().unwrap_or(run)
+}
+
+/// [`origin`] for many runs. It follows each chain only once.
+pub fn origins(runs: &[Run]) -> impl Fn(RunId) -> RunId + use<> {
+    let mut known = BTreeMap::new();
+    for run in runs {
+        let before = run.info.as_ref().and_then(|info| known.get(&info.continues.as_ref()?.run));
+        known.insert(run.id, before.copied().unwrap_or_else(|| origin(runs, run.id)));
+    }
+    move |run| known.get(&run).copied().unwrap_or(run)
 }
 
 fn own(run: &Run) -> impl Iterator<Item = Step> {
@@ -115,3 +167,6 @@ impl Sequence {
         Self { steps, end, next: all.peek().map(|step| step.piece.first.saturating_sub(1)) }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::base::Base;
-use crate::formats::log::{PieceName, Run, reach};
+use crate::formats::log::{Coverage, PieceName, Run};
 
 /// A range of revisions without a gap. The log can restore each of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ enum Keep {
 ///
 /// Uses only the stored objects, so the caller need not know the retention time. The time between the oldest and the
 /// newest of these backups stands in for it.
-pub(super) fn find(runs: &[Run], bases: &[Base]) -> Vec<Stretch> {
+pub(super) fn find(runs: &[Run], coverage: &Coverage, bases: &[Base]) -> Vec<Stretch> {
     let mut continued: Vec<_> =
         bases.iter().filter(|base| base.is_sound && log_continues(runs, base)).collect();
     continued.sort_unstable_by_key(|base| (base.start, base.revision));
@@ -46,7 +46,7 @@ pub(super) fn find(runs: &[Run], bases: &[Base]) -> Vec<Stretch> {
     let retention = newest.start.duration_since(oldest.start);
     let mut stretches: Vec<Stretch> = Vec::new();
     for base in continued {
-        let next = Stretch::starting_at(runs, base);
+        let next = Stretch::starting_at(runs, coverage, base);
         match stretches.last_mut() {
             Some(current) if current.leads_to(base) => current.join(&next, retention),
             _ => stretches.push(next),
@@ -72,8 +72,8 @@ fn piece_names(runs: &[Run]) -> impl Iterator<Item = PieceName> {
 
 impl Stretch {
     /// What this backup and the log can restore without any other backup.
-    fn starting_at(runs: &[Run], base: &Base) -> Self {
-        let (last, _) = reach(runs, base.revision);
+    fn starting_at(runs: &[Run], coverage: &Coverage, base: &Base) -> Self {
+        let (last, _) = coverage.reach(base.revision);
         // Unlike the time from `reach`, this includes empty pieces.
         let last_mark =
             piece_names(runs).filter(|piece| piece.last == last).map(|piece| piece.time).max();
