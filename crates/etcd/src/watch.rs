@@ -42,7 +42,7 @@ pub use users::AuthState;
 /// revisions ten times a second, under the lock that every write needs
 /// (<https://github.com/etcd-io/etcd/issues/22264>).
 pub const MAX_BEHIND: u64 = 10_000;
-/// With more events in a fragment, a snapshot costs etcd less than the remaining fragments.
+/// With more events in a fragment, or in the fragments of one revision, a snapshot costs etcd less than the remaining fragments.
 const MAX_FRAGMENT_EVENTS: usize = 10_000;
 /// The range of all keys: from the first possible key to etcd's marker for "no end".
 const ALL_KEYS: [&[u8]; 2] = [&[0], &[0]];
@@ -160,6 +160,11 @@ impl Watch {
             return Err(WatchEnd::TooLarge);
         }
         self.partial = revisions.pop_if(|_| is_fragment);
+        if revisions.is_empty()
+            && self.partial.as_ref().is_some_and(|it| it.changes.len() > MAX_FRAGMENT_EVENTS)
+        {
+            return Err(WatchEnd::TooLarge);
+        }
         Ok(revisions)
     }
 }
