@@ -49,6 +49,7 @@ mod terminating;
 mod trail;
 mod undo;
 mod unlistable;
+mod unmatched_prefixes;
 mod unstored;
 mod wanted;
 mod writing;

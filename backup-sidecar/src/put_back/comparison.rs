@@ -2,14 +2,11 @@
 //! their number.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::ffi::OsString;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 
 use anyhow::Context;
-use archive_reader::{
-    KeyRow, Keyspace, Rows, Selection, Sorted, Sorter, ValueHasher, Warning, show_key,
-};
+use archive_reader::{KeyRow, Keyspace, Rows, Selection, Sorted, Sorter, ValueHasher, Warning};
 use etcd::MemberClient;
 
 use super::difference::Difference;
@@ -17,9 +14,10 @@ use super::findings::{Collector, Findings};
 use super::leases::Leases;
 use super::live::{LiveKey, Parts, Read, Source, unreadable};
 use super::revert::Revert;
+use super::unmatched_prefixes::UnmatchedPrefixes;
 use crate::reading::moment::blocking;
+use crate::reading::selection::Selected;
 use crate::reading::selection::objects::Unmatched;
-use crate::reading::selection::{self, Selected};
 use crate::terminal::progress::Bar;
 
 /// Leases whose state is remembered. With more, some are looked up twice.
@@ -47,7 +45,7 @@ pub(super) struct Request {
     single: BTreeSet<Vec<u8>>,
     /// The keys, prefixes and objects that nothing has matched so far.
     keys: BTreeSet<Vec<u8>>,
-    prefixes: Vec<(String, Selection)>,
+    prefixes: UnmatchedPrefixes,
     objects: Unmatched,
 }
 
@@ -64,7 +62,7 @@ impl Request {
             overwrites: false,
             single: BTreeSet::new(),
             keys: BTreeSet::new(),
-            prefixes: Vec::new(),
+            prefixes: UnmatchedPrefixes::new(&[]),
             objects: Unmatched(Vec::new()),
         }
     }
@@ -76,13 +74,7 @@ impl Request {
         self.single.extend(parts.filter(|it| it.is_single()).map(|it| it.start().to_vec()));
         self.objects = Unmatched(named);
         self.keys = keys.into_iter().collect();
-        let one = |it: &OsString| {
-            (
-                show_key(it.as_encoded_bytes()).into_owned(),
-                selection::prefixes(std::slice::from_ref(it)),
-            )
-        };
-        self.prefixes = prefixes.iter().map(one).collect();
+        self.prefixes = UnmatchedPrefixes::new(&prefixes);
     }
 }
 
@@ -153,7 +145,7 @@ pub(super) async fn find(
     }
     join.missing_before(None).await?;
     let Join { request, found, has_other_history, has_match, leased, left_alone, .. } = join;
-    let unmatched_prefixes = request.prefixes.into_iter().map(|(shown, _)| shown).collect();
+    let unmatched_prefixes = request.prefixes.finish();
     let (differences, unmatched_keys) = (found.finish()?, request.keys);
     Ok(Comparison {
         differences,
@@ -338,7 +330,7 @@ impl Join<'_> {
         self.has_match = true;
         self.request.keys.remove(key);
         self.request.objects.see(key);
-        self.request.prefixes.retain(|(_, prefix)| !prefix.contains(key));
+        self.request.prefixes.see(key);
     }
 
     async fn note(
