@@ -54,9 +54,9 @@ pub(super) fn changes(reading: &mut Reading, is_json: bool) -> anyhow::Result<()
             Vec::new()
         }
     };
-    let changes = reading.flat_map(batch).map(|(record, time)| Change::of(&record, time));
+    let change = |(record, time): (Record, _)| Change::of(&record, time);
     if is_json {
-        let mut changes = changes.peekable();
+        let mut changes = reading.flat_map(batch).map(change).peekable();
         // Nothing is printed before the first change, in case the reading fails at once.
         changes.peek();
         return output::json(&output::Streamed::new(changes.map(Ok::<_, !>)));
@@ -64,12 +64,17 @@ pub(super) fn changes(reading: &mut Reading, is_json: bool) -> anyhow::Result<()
     let row = |revision: &str, time: &str, change: &str, key: &str| {
         format!("{revision:<10}  {time:<20}  {change:<7}  {key}")
     };
-    for (index, Change { change, key, revision, time, .. }) in changes.enumerate() {
-        let heading = (index == 0).then(|| row("REVISION", "TIME", "CHANGE", "KEY") + "\n");
-        let time = time.map_or_else(|| "?".to_owned(), output::time);
-        let text = heading.unwrap_or_default()
-            + &row(&revision.to_string(), &time, change.word(), &key.key);
-        if is_terminal { bar.around(|| output::line(text))? } else { output::line(text)? }
+    let mut heading = Some(row("REVISION", "TIME", "CHANGE", "KEY"));
+    // One write for each batch, so that the notes between them keep their places.
+    for changes in reading.map(batch).filter(|it| !it.is_empty()) {
+        let rows = changes.into_iter().map(change).map(
+            |Change { change, key, revision, time, .. }| {
+                let time = time.map_or_else(|| "?".to_owned(), output::time);
+                row(&revision.to_string(), &time, change.word(), &key.key)
+            },
+        );
+        let lines = heading.take().into_iter().chain(rows).map(Ok::<_, !>);
+        if is_terminal { bar.around(|| output::lines(lines))? } else { output::lines(lines)? }
     }
     Ok(())
 }
