@@ -16,6 +16,7 @@ pub(crate) mod merged;
 pub(crate) mod needed;
 mod pages;
 mod pins;
+pub(crate) mod small_backups;
 pub(crate) mod stored_spec;
 pub(crate) mod survey;
 

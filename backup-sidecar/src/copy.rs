@@ -26,11 +26,12 @@ use archive::formats::layout::{ArchivePath, BackupId};
 use archive::listing::{catalogue::Listed, inventory::Usability};
 use archive::{Error, Result};
 use archive_reader::{Backup, Catalog, Inventory, State};
+use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
 use crate::change_log::Locks;
-use crate::cluster_archive::{both::is_better, is_withheld, needed};
+use crate::cluster_archive::{both::is_better, is_withheld, needed, small_backups};
 use crate::retention::how_to_retire;
 use attachments::Outcome;
 
@@ -93,6 +94,15 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
+    /// Adds what was done for one backup.
+    fn add(&mut self, part: Self) {
+        self.backups += part.backups;
+        self.bytes += part.bytes;
+        self.repaired += part.repaired;
+        self.skipped.extend(part.skipped);
+        self.lacking = self.lacking.take().max(part.lacking);
+    }
+
     /// Notes that data up to `revision` was not copied.
     fn lacks(&mut self, revision: u64, why: String) {
         self.lacking = self.lacking.take().max(Some((revision, why.clone())));
@@ -222,10 +232,30 @@ impl Copier {
     ) -> Result<()> {
         let (copied, mut outcome): (BTreeMap<_, _>, _) =
             (copied.backups.iter().map(|it| (it.id, it)).collect(), Ok(()));
+        let mut starts: BTreeMap<_, usize> = BTreeMap::new();
         for one in &first.backups {
-            let copy = copied.get(&one.id).map(|it| &***it);
-            let copying = Box::pin(self.backup(one, copy, wanted.contains(&one.id), done));
-            match copying.await {
+            *starts.entry(one.id.start()).or_default() += 1;
+        }
+        // Two backups of one second would claim the same folder, and a repair deletes before it writes.
+        let is_independent =
+            |one: &Backup| starts.get(&one.id.start()) == Some(&1) && !copied.contains_key(&one.id);
+        let copy_one = async |one: &Backup| {
+            let (copy, mut done) = (copied.get(&one.id).map(|it| &***it), Summary::default());
+            let result =
+                Box::pin(self.backup(one, copy, wanted.contains(&one.id), &mut done)).await;
+            (result, done)
+        };
+        let (mut rest, mut results) = (first.backups.as_slice(), Vec::new().into_iter());
+        for one in &first.backups {
+            if results.len() == 0 {
+                let batch = small_backups::next_batch(&mut rest, is_independent);
+                let copying: Vec<_> = batch.iter().map(|one| copy_one(one)).collect();
+                let (outcomes, parts): (Vec<_>, Vec<_>) =
+                    join_all(copying).await.into_iter().unzip();
+                parts.into_iter().for_each(|part| done.add(part));
+                results = outcomes.into_iter();
+            }
+            match results.next().unwrap_or(Ok(())) {
                 // Retention has deleted it meanwhile, so there is a newer one.
                 Err(Error::NotFound(_)) if first.latest() == Some(one) => done.vanished.extend([0]),
                 Err(Error::NotFound(_)) | Ok(()) => {}

@@ -11,10 +11,12 @@ use archive::formats::layout::{ArchivePath, LATEST};
 use archive::formats::{attachments::Files, manifest::ImportedFile};
 use archive::restoring::attachments;
 use archive_reader::{Backup, FileSource, Finding, Target};
+use futures::future::join_all;
 use serde_json::json;
 
 use super::list::check_folders;
 use crate::backup::verification;
+use crate::cluster_archive::small_backups;
 use crate::copy::escrowed;
 use crate::flags::args::{ScopeArgs, SourceArgs};
 use crate::reading::opened::{OpenStore, Opened};
@@ -55,8 +57,17 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         (Vec::new(), 0, Vec::new(), BTreeMap::new());
     let is_named = args.id.as_deref().is_some_and(|id| id != LATEST);
     let mut has_good = false;
+    let mut verified = Vec::new().into_iter();
     while let Some(backup) = &backups.get(results.len()).cloned() {
-        let (finding, problems) = Box::pin(verify(&opened, backup, &args)).await?;
+        if verified.len() == 0 {
+            let mut rest = backups.get(results.len()..).unwrap_or_default();
+            let batch = small_backups::next_batch(&mut rest, |_| true);
+            let is_quiet = opened.is_quiet || batch.len() > 1;
+            let verifying: Vec<_> =
+                batch.iter().map(|it| Box::pin(verify(&opened, it, &args, is_quiet))).collect();
+            verified = join_all(verifying).await.into_iter();
+        }
+        let Some((finding, problems)) = verified.next().transpose()? else { break };
         let is_good = matches!(finding, Finding::Good { .. });
         // Retention may delete a backup while this reads for hours. It then has stored a newer one.
         let is_replaced = !is_named && matches!(finding, Finding::Removed);
@@ -159,10 +170,11 @@ async fn verify(
     opened: &OpenStore,
     backup: &Backup,
     args: &VerifyArgs,
+    is_quiet: bool,
 ) -> anyhow::Result<(Finding, Vec<Problem>)> {
     let (store, Backup { archive, id, .. }) = (&opened.store, backup);
     let spool = spool(args)?;
-    let bar = Bar::new(&id.to_string(), opened.is_quiet);
+    let bar = Bar::new(&id.to_string(), is_quiet);
     let on_progress = |received, total| bar.bytes(received, total);
     let (finding, unrecorded) = verification::check(store, archive, *id, spool, &on_progress).await;
     drop(bar);
