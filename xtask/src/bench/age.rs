@@ -25,8 +25,8 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::backup::Programs;
 use super::figure::{Figure, Figures, median};
+use super::programs::Programs;
 use super::protection::requests::{Counts, pass_on};
 use super::protection::{BUCKET, rclone, store_at};
 use crate::servers;

@@ -20,7 +20,7 @@ use ::tests::localkube::{packages, programs};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, ensure};
 
-use super::backup::programs::build;
+use super::programs::build;
 use crate::interrupt::unless_interrupted;
 pub(crate) use options::Options;
 

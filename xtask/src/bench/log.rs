@@ -10,8 +10,8 @@ pub(super) mod outage;
 use ::tests::progress::Progress;
 use anyhow::Result;
 
-use super::backup::Programs;
 use super::figure::{Figure, Figures};
+use super::programs::Programs;
 use measure::Measured;
 pub(crate) use options::Options;
 

@@ -4,35 +4,33 @@
 //! Clusters are measured inside the local Kubernetes, beside a baseline from the same run.
 
 mod age;
-mod backup;
 mod baseline;
 mod by_hand;
 mod changes;
+mod commands;
+mod cost;
+mod data;
 mod figure;
 mod fleet;
-mod history;
 mod idle_cost;
 mod inside;
-mod keys;
 mod kubernetes;
 mod lifecycle;
+mod link;
 mod log;
 mod members;
 mod moving;
 mod node_loss;
 mod operator;
-mod previous_backup;
+mod programs;
 mod protection;
 mod rebuild;
 mod restore;
-mod revert;
 mod shared_memory;
 mod smallest;
-mod speed;
 mod standalone;
 mod status;
 mod tls_start;
-mod undo;
 mod upgrade;
 
 use std::process::ExitCode;
@@ -47,12 +45,8 @@ use kubernetes::on_the_local_kubernetes;
 pub(crate) enum Bench {
     /// How fast clusters start and heal, and what the operator costs
     Operator(Options),
-    /// What a backup costs, beside its stages and beside etcdctl, gzip and an upload
-    Backup(backup::Options),
-    /// An ordinary backup, beside that of the previous release
-    PreviousBackup(previous_backup::Options),
-    /// A backup to S3 and its restore, beside hashing and inflating alone, with and without SHA instructions
-    Speed(speed::Options),
+    /// Every command on many shapes of data, each at two sizes, beside the usual tools
+    Commands(commands::Options),
     /// How soon changes are stored, and what the change log costs etcd's writers
     Log(log::Options),
     /// How soon the change log catches up after an outage of a distant store, beside the previous release
@@ -61,15 +55,7 @@ pub(crate) enum Bench {
     Standalone(standalone::Options),
     /// The objects, requests, memory and start of `serve --standalone` after a year, beside those after a month
     Age(age::Options),
-    /// The time and memory of keys, usage, diff, history and put-back with a million keys
-    Keys(keys::Options),
-    /// The time and memory of putting back a deleted Kubernetes namespace
-    Undo(undo::Options),
-    /// Reverting a mass deletion, beside a client that writes the same keys
-    Revert(revert::Options),
-    /// With a day of change log: how soon the page shows its chart, and what `history` costs
-    History(history::Options),
-    /// What a restore costs, beside `etcdutl snapshot restore`, and how long a cluster does not serve
+    /// How long a cluster does not serve during a recovery, or a restore in place
     Restore(restore::Options),
     /// What `export` costs, and how soon it brings back a cluster that was lost with its namespace
     Rebuild(rebuild::Options),
@@ -112,17 +98,11 @@ impl Bench {
         }
         match self {
             Self::Operator(options) => Box::pin(run_operator(&options)).await?,
-            Self::Backup(options) => Box::pin(backup::run(&options)).await?,
-            Self::PreviousBackup(options) => Box::pin(previous_backup::run(&options)).await?,
-            Self::Speed(options) => Box::pin(speed::run(&options)).await?,
+            Self::Commands(options) => Box::pin(commands::run(&options)).await?,
             Self::Outage(options) => Box::pin(log::outage::run(&options)).await?,
             Self::Log(options) => Box::pin(log::run(&options)).await?,
             Self::Standalone(options) => Box::pin(standalone::run(&options)).await?,
             Self::Age(options) => Box::pin(age::run(&options)).await?,
-            Self::Keys(options) => Box::pin(keys::run(&options)).await?,
-            Self::Undo(options) => Box::pin(undo::run(&options)).await?,
-            Self::Revert(options) => Box::pin(revert::run(&options)).await?,
-            Self::History(options) => Box::pin(history::run(&options)).await?,
             Self::Restore(options) => Box::pin(restore::run(&options)).await?,
             Self::Rebuild(options) => Box::pin(rebuild::run(&options)).await?,
             Self::Protection(options) => Box::pin(protection::run(&options)).await?,
@@ -137,8 +117,7 @@ impl Bench {
     fn uses_shared_memory(&self) -> bool {
         matches!(
             self,
-            Self::Backup(_)
-                | Self::Speed(_)
+            Self::Commands(_)
                 | Self::Log(_)
                 | Self::Standalone(_)
                 | Self::Age(_)

@@ -16,9 +16,9 @@ use anyhow::{Context, Result};
 use testbed::{cluster::Cluster, programs::Version, s3};
 use tokio::process::Command;
 
-use super::backup::cost::{self, Cost};
-use super::backup::{Programs, data};
+use super::cost::{self, Cost};
 use super::figure::{Figure, Figures};
+use super::{data, programs::Programs};
 use crate::servers;
 
 const VERSION: Version = Version::V3_6;

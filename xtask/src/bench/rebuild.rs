@@ -8,9 +8,9 @@ mod from_git;
 use ::tests::progress::Progress;
 use anyhow::Result;
 
-use super::backup::Programs;
 use super::figure::{Figure, Figures};
 use super::kubernetes::on_the_local_kubernetes;
+use super::programs::Programs;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {

@@ -6,7 +6,7 @@ use ::tests::command::{command, run_shown};
 use ::tests::progress::{Progress, seconds};
 use anyhow::{Result, ensure};
 
-use super::backup::programs;
+use super::programs;
 use crate::images;
 
 /// The first benchmark also compiles etcd and installs Kubernetes.
@@ -15,21 +15,15 @@ const LIMIT: Duration = Duration::from_hours(1);
 /// A test checks that no benchmark is missing. `operator --only=idle` has no small size: it waits for the API server
 /// to renew watches three times.
 const LINES: &[&str] = &[
-    "backup --runs=1 --megabytes=10 --objects=protobuf --seconds=1",
-    "previous-backup --runs=1 --keys=10000",
-    "speed --runs=1 --megabytes=20 --objects=json --only=native",
+    "commands --runs=1 --percent=5",
     "log --runs=1 --megabytes=5 --revisions=10000",
     "outage --seconds=5 --without-previous",
     "standalone --runs=1 --megabytes=10 --seconds=6",
     "age --runs=1 --seconds=1 --full-days=2",
-    "keys --runs=1 --keys=10000",
-    "undo --runs=1 --objects=10000",
-    "revert --runs=1 --keys=1000",
-    "history --runs=1 --revisions=10000",
     "protection --runs=1 --megabytes=10 --minutes=1 --seconds=3",
     "fleet --clusters=10 --minutes=1",
     "status --clusters=10",
-    "restore --runs=1 --megabytes=10 --lost-megabytes=1",
+    "restore --runs=1 --lost-megabytes=1",
     "rebuild --runs=1 --megabytes=1 --backups=10",
     "node-loss --runs=1 --without-previous",
     "operator --runs=1 --only=lifecycle",

@@ -9,8 +9,8 @@ use std::time::Duration;
 use ::tests::progress::Progress;
 use anyhow::Result;
 
-use super::backup::Programs;
 use super::figure::{Figure, Figures};
+use super::programs::Programs;
 use setup::{MAX_LOSS, Measured, Program, Setup};
 
 const BOTH: [Program; 2] = [Program::Standalone, Program::Follow];

@@ -15,7 +15,7 @@ use archive::formats::manifest::{Field, Manifest, Reason};
 use archive::formats::verification::{Depth, Verification};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::bench::history::day::put_row;
+use crate::bench::commands::log::put_row;
 
 /// Every write to etcd has this key and value, so its revision determines the whole change.
 pub(super) const KEY: &[u8] = b"/beat";

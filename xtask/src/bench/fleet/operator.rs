@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::rig::{NAMESPACE, Rig, with_server};
-use crate::bench::backup::programs::environment;
+use crate::bench::programs::environment;
 use crate::images::CONTAINERFILE;
 
 const ADDRESS: &str = "127.0.0.1:8080";

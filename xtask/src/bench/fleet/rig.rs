@@ -14,8 +14,8 @@ use testbed::member::{Place, Process};
 use testbed::programs::Version;
 use tokio::process::{Child, Command};
 
-use crate::bench::backup::programs::SIMULATOR;
 use crate::bench::operator::value;
+use crate::bench::programs::SIMULATOR;
 use crate::images::{self, Profile};
 
 pub(super) const NAMESPACE: &str = "etcd-operator";

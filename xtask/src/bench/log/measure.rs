@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::follow::Follow;
 use super::load::{Load, Put, latency, p99};
 use super::options::Options;
-use crate::bench::backup::{Programs, cost};
+use crate::bench::{cost, programs::Programs};
 use crate::servers;
 
 const VERSION: Version = Version::V3_6;

@@ -1,8 +1,6 @@
 //! `cargo xtask bench outage`: the change log in a distant bucket without conditional writes, before and after an outage.
 //! Each kind of outage has its own sidecar and proxy, and all run at the same time.
 
-mod link;
-
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -16,14 +14,15 @@ use tokio::time::{Instant, sleep};
 
 use super::follow::Follow;
 use super::load::{Load, Put, p99};
-use crate::bench::backup::Programs;
 use crate::bench::figure::{Figure, Figures};
+use crate::bench::link::{Failure, Link};
+use crate::bench::programs::Programs;
 use crate::{previous_release, servers};
-use link::{Failure, Link};
 
 const BUCKET: &str = "bench";
 /// Puts a second. Every piece has changes at this rate, and debug builds keep up with it.
 const RATE: u32 = 20;
+const DELAY: Duration = Duration::from_millis(150);
 const MAX_LOSS: Duration = Duration::from_secs(2);
 /// Clients write for this long before the outage, and after it.
 const BEFORE: Duration = Duration::from_secs(15);
@@ -101,7 +100,7 @@ async fn measure(
     let (mut links, mut starting) = (Vec::new(), Vec::new());
     for binary in binaries {
         for (failure, _) in FAILURES {
-            let link = Link::start(&s3.endpoint(), failure).await?;
+            let link = Link::start(&s3.endpoint(), DELAY, failure).await?;
             let mut follow = follow_through(&link, binary, links.len());
             follow.envs(s3.environment()).envs(programs.environment.clone());
             follow.env("ETCDCTL_ENDPOINTS", url).env("TMPDIR", queues.path());

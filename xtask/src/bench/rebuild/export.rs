@@ -15,8 +15,8 @@ use serde_json::{Map, Value, json};
 use testbed::{cluster::Cluster, programs::Version};
 use tokio::process::Command;
 
-use crate::bench::backup::{Programs, data};
 use crate::bench::figure::{Figure, kib};
+use crate::bench::{data, programs::Programs};
 use crate::cluster::escrow::Escrow;
 use crate::servers;
 

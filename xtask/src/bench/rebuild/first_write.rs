@@ -12,8 +12,8 @@ use kube::Client;
 use serde_json::{Value, json};
 
 use super::from_git::Manifests;
-use crate::bench::backup::data;
 use crate::bench::baseline;
+use crate::bench::data;
 use crate::bench::figure::{Figure, kib};
 use crate::bench::kubernetes::deploy_operator;
 use crate::cluster::escrow::{Escrow, Rebuild};

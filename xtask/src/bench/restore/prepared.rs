@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Service;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::bench::backup::data;
+use crate::bench::data;
 use crate::cluster::{self, Namespace, S3Server, is_cluster_ready, within};
 
 pub(super) const CLUSTER: &str = "bench";

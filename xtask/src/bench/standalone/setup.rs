@@ -11,9 +11,9 @@ use testbed::{cluster::Cluster, eventually, programs::Version, s3};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::bench::backup::Programs;
 use crate::bench::by_hand;
 use crate::bench::log::{follow::Follow, load::Load};
+use crate::bench::programs::Programs;
 use crate::servers;
 
 /// The default of `serve --standalone`.

@@ -1,5 +1,8 @@
-//! Runs a program and measures its time, processor time and memory.
+//! Runs a program and measures its time, CPU time, memory and temporary space.
 
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -14,18 +17,25 @@ const INTERVAL: Duration = Duration::from_millis(20);
 
 /// The cost of a program.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::bench) struct Cost {
-    pub(in crate::bench) seconds: f64,
+pub(super) struct Cost {
+    pub(super) seconds: f64,
     /// Processor time in seconds.
-    pub(in crate::bench) processor: f64,
-    /// The part of it outside the kernel.
-    pub(in crate::bench) user: f64,
+    pub(super) processor: f64,
     /// The peak of resident memory in MiB, with that of its child processes.
-    pub(in crate::bench) peak_mib: f64,
+    pub(super) peak_mib: f64,
+    /// The peak of its files in `TMPDIR`, if the command sets that.
+    pub(super) temporary_mib: f64,
+}
+
+impl Cost {
+    /// For a process that keeps running.
+    pub(super) fn of_wait(time: Duration, peak_mib: f64) -> Self {
+        Self { seconds: time.as_secs_f64(), processor: f64::NAN, peak_mib, temporary_mib: f64::NAN }
+    }
 }
 
 /// Runs a program, which has to succeed.
-pub(in crate::bench) async fn measure(what: &mut Command) -> Result<Cost> {
+pub(super) async fn measure(what: &mut Command) -> Result<Cost> {
     let (start, before) = (Instant::now(), cpu_seconds_of_exited_children()?);
     let mut child = what
         .stdin(Stdio::null())
@@ -34,9 +44,12 @@ pub(in crate::bench) async fn measure(what: &mut Command) -> Result<Cost> {
         .spawn()
         .with_context(|| format!("starting {}", what.as_std().get_program().display()))?;
     let id = child.id().context("the program has no process id")?;
-    let mut peak_mib: f64 = 0.0;
+    let folder =
+        what.as_std().get_envs().find(|(name, _)| *name == "TMPDIR").and_then(|(_, it)| it);
+    let (mut peak_mib, mut temporary_mib): (f64, f64) = (0.0, 0.0);
     let status = loop {
         peak_mib = peak_mib.max(memory(id, "VmHWM:").unwrap_or_default()).max(resident_mib(id));
+        temporary_mib = temporary_mib.max(folder.map_or_default(|it| used_mib(Path::new(it), id)));
         tokio::select! {
             status = child.wait() => break status.context("waiting for the program")?,
             () = tokio::time::sleep(INTERVAL) => {}
@@ -45,9 +58,32 @@ pub(in crate::bench) async fn measure(what: &mut Command) -> Result<Cost> {
     };
     ensure!(status.success(), "{:?} ended with {status}", what.as_std());
     let seconds = start.elapsed().as_secs_f64();
-    let after = cpu_seconds_of_exited_children()?;
-    let (user, system) = (after.user - before.user, after.system - before.system);
-    Ok(Cost { seconds, processor: user + system, user, peak_mib })
+    let processor = cpu_seconds_of_exited_children()? - before;
+    Ok(Cost { seconds, processor, peak_mib, temporary_mib })
+}
+
+/// The size of the files in a folder. Those without a name are found among the open files of the process.
+fn used_mib(folder: &Path, id: u32) -> f64 {
+    let open = files(Path::new(&format!("/proc/{id}/fd")));
+    let open =
+        open.into_iter().filter(|link| link.read_link().is_ok_and(|file| file.starts_with(folder)));
+    let all = files(folder).into_iter().chain(open).filter_map(|file| file.metadata().ok());
+    let blocks: BTreeMap<_, _> = all.map(|file| (file.ino(), file.blocks())).collect();
+    // A block has 512 bytes.
+    f64::from(u32::try_from(blocks.values().sum::<u64>()).unwrap_or(u32::MAX)) / 2048.0
+}
+
+/// All entries below a folder, but the folders. Links are not followed.
+pub(super) fn files(folder: &Path) -> Vec<PathBuf> {
+    let entries = folder.read_dir().into_iter().flatten().flatten();
+    let below = |entry: std::fs::DirEntry| {
+        if entry.file_type().is_ok_and(|it| it.is_dir()) {
+            files(&entry.path())
+        } else {
+            vec![entry.path()]
+        }
+    };
+    entries.flat_map(below).collect()
 }
 
 /// The present memory of a process and its descendants.
@@ -58,21 +94,16 @@ fn resident_mib(id: u32) -> f64 {
     memory(id, "VmRSS:").unwrap_or_default() + children.map(resident_mib).sum::<f64>()
 }
 
-struct CpuSeconds {
-    user: f64,
-    system: f64,
-}
-
 /// Processor time of all ended child processes in seconds: `cutime` and `cstime` of `proc_pid_stat(5)`, in
 /// hundredths.
-fn cpu_seconds_of_exited_children() -> Result<CpuSeconds> {
+fn cpu_seconds_of_exited_children() -> Result<f64> {
     let stat = std::fs::read_to_string("/proc/self/stat").context("reading times")?;
     let after_name = stat.rsplit(") ").next().unwrap_or_default();
     let seconds = |field: usize| -> Result<f64> {
         let hundredths: f64 = after_name.split(' ').nth(field).context("reading times")?.parse()?;
         Ok(hundredths / 100.0)
     };
-    Ok(CpuSeconds { user: seconds(13)?, system: seconds(14)? })
+    Ok(seconds(13)? + seconds(14)?)
 }
 
 #[cfg(test)]

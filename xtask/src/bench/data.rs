@@ -6,7 +6,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use anyhow::Result;
 use etcd::{Endpoint, MemberClient, Timeouts};
@@ -16,8 +15,6 @@ use futures::future::try_join_all;
 const KEYS: u64 = 100_000;
 /// Puts in parallel.
 const WRITERS: usize = 64;
-/// Puts in one transaction; etcd accepts 128.
-const BATCH: usize = 120;
 /// Random characters in each object, which set the compression ratio.
 const NOISE: usize = 350;
 
@@ -25,7 +22,7 @@ const NOISE: usize = 350;
 const REST: &str = r#""spec":{"volumes":[{"name":"config","configMap":{"name":"app","defaultMode":420}},{"name":"kube-api-access","projected":{"sources":[{"serviceAccountToken":{"expirationSeconds":3607,"path":"token"}},{"configMap":{"name":"kube-root-ca.crt","items":[{"key":"ca.crt","path":"ca.crt"}]}}],"defaultMode":420}}],"containers":[{"name":"main","args":["--listen=0.0.0.0:8080","--config=/etc/config/app.yaml"],"terminationMessagePath":"/dev/termination-log","terminationMessagePolicy":"File","imagePullPolicy":"IfNotPresent"}],"restartPolicy":"Always","terminationGracePeriodSeconds":30,"dnsPolicy":"ClusterFirst","serviceAccountName":"default","securityContext":{},"schedulerName":"default-scheduler","tolerations":[{"key":"node.kubernetes.io/not-ready","operator":"Exists","effect":"NoExecute","tolerationSeconds":300},{"key":"node.kubernetes.io/unreachable","operator":"Exists","effect":"NoExecute","tolerationSeconds":300}],"priority":0,"enableServiceLinks":true,"preemptionPolicy":"PreemptLowerPriority"},"status":{"phase":"Running","qosClass":"Burstable","#;
 
 /// Puts objects until about `bytes` of keys and values are written.
-pub(in crate::bench) async fn fill(url: &str, bytes: u64) -> Result<()> {
+pub(super) async fn fill(url: &str, bytes: u64) -> Result<()> {
     let endpoint = Endpoint { url: url.to_owned(), server_name: None };
     let client = MemberClient::connect(&endpoint, &Timeouts::default()).await?;
     let (written, number) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
@@ -46,31 +43,6 @@ pub(in crate::bench) async fn fill(url: &str, bytes: u64) -> Result<()> {
     try_join_all((0..WRITERS).map(|seed| writer(u64::try_from(seed).unwrap_or_default())))
         .await
         .map(drop)
-}
-
-/// Like [`fill`], but in transactions, which is faster. No key is updated, so a compaction frees nothing.
-pub(in crate::bench) async fn fill_in_batches(url: &str, bytes: u64) -> Result<()> {
-    let endpoint = Endpoint { url: url.to_owned(), server_name: None };
-    let timeouts = Timeouts { kv: Duration::from_secs(30), ..Timeouts::default() };
-    let client = MemberClient::connect(&endpoint, &timeouts).await?;
-    let mut random = fastrand::Rng::with_seed(0);
-    // Making objects is slow without optimization. gzip looks back 32 KiB, so it does not profit from the copies.
-    let objects: Vec<_> = (0..).take(BATCH).map(|number| object(number, &mut random)).collect();
-    let size: usize = objects.iter().map(|(key, value)| key.len() + value.len()).sum();
-    for copy in 0..bytes.div_ceil(size.try_into()?) {
-        let write = || {
-            let mut transaction = client.transaction();
-            for (key, value) in &objects {
-                transaction.put(format!("{key}-{copy}").as_bytes(), value.as_bytes(), 0);
-            }
-            transaction.commit()
-        };
-        // The load may cause an election. A repeated transaction changes nothing.
-        if write().await.is_err() {
-            write().await?;
-        }
-    }
-    Ok(())
 }
 
 /// A key and an object.

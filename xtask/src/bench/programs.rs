@@ -11,23 +11,20 @@ use anyhow::{Context, Result};
 use crate::images::{self, Profile};
 
 const BUILD_LIMIT: Duration = Duration::from_hours(1);
-/// The program that runs one stage of a backup alone.
-const STAGE: &str = "backup-stage";
 /// The program that plays a fleet.
-pub(in crate::bench) const SIMULATOR: &str = "fleet-simulator";
+pub(super) const SIMULATOR: &str = "fleet-simulator";
 
 /// The project's programs, as they are in the image.
-pub(in crate::bench) struct Programs {
-    pub(in crate::bench) sidecar: PathBuf,
-    pub(in crate::bench) restore_init: PathBuf,
+pub(super) struct Programs {
+    pub(super) sidecar: PathBuf,
+    pub(super) restore_init: PathBuf,
     /// The variables that the image sets.
-    pub(in crate::bench) environment: Vec<(String, String)>,
-    pub(super) stage: PathBuf,
+    pub(super) environment: Vec<(String, String)>,
 }
 
 impl Programs {
     /// Builds the programs unless `as_built`, and installs the others.
-    pub(in crate::bench) async fn get(as_built: bool, progress: &Progress) -> Result<Self> {
+    pub(super) async fn get(as_built: bool, progress: &Progress) -> Result<Self> {
         packages::install(&["gzip", "rclone", "curl"], progress).await?;
         programs::seaweedfs(progress).await?;
         programs::build(programs::Etcd::Default, progress).await?;
@@ -36,20 +33,20 @@ impl Programs {
         }
         let folder = images::programs_folder(Profile::Release)?;
         let built = |name: &str| folder.join(name);
-        let (sidecar, stage) = (built("etcd-backup-sidecar"), built(STAGE));
+        let sidecar = built("etcd-backup-sidecar");
         let file = workspace().join(images::CONTAINERFILE);
         let text = std::fs::read_to_string(&file).context("reading the Containerfile")?;
         let (restore_init, environment) = (built("etcd-restore-init"), environment(&text));
-        Ok(Self { sidecar, restore_init, environment, stage })
+        Ok(Self { sidecar, restore_init, environment })
     }
 }
 
 /// Together with the image's programs, so that shared libraries are compiled once.
-pub(in crate::bench) async fn build() -> Result<()> {
+pub(super) async fn build() -> Result<()> {
     let mut cargo = images::cargo_build(Profile::Release);
     cargo.args(images::PROGRAMS.iter().flat_map(|name| ["--bin", name]));
     cargo.args(
-        [STAGE, SIMULATOR, ::tests::plugin::NAME]
+        [SIMULATOR, ::tests::plugin::NAME]
             .iter()
             .flat_map(|name| ["--package", name, "--bin", name]),
     );
@@ -58,7 +55,7 @@ pub(in crate::bench) async fn build() -> Result<()> {
 }
 
 /// The variables in a Containerfile's lines `ENV NAME=VALUE …`.
-pub(in crate::bench) fn environment(text: &str) -> Vec<(String, String)> {
+pub(super) fn environment(text: &str) -> Vec<(String, String)> {
     let lines = text.lines().filter_map(|line| line.strip_prefix("ENV "));
     let pairs = lines.flat_map(str::split_whitespace).filter_map(|pair| pair.split_once('='));
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()

@@ -1,7 +1,7 @@
-//! A proxy in front of a store that delays each request, and that can fail.
+//! A proxy in front of a store that delays and counts each request, and that can fail.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -10,7 +10,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-const DELAY: Duration = Duration::from_millis(150);
 const BUFFER: usize = 64 << 10;
 const UNAVAILABLE: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
@@ -24,41 +23,48 @@ pub(super) enum Failure {
     Hanging,
 }
 
+struct State {
+    delay: Duration,
+    failure: Failure,
+    is_down: AtomicBool,
+    requests: AtomicU32,
+}
+
 pub(super) struct Link {
     /// `http://ADDRESS:PORT`.
     pub(super) endpoint: String,
-    is_down: Arc<AtomicBool>,
+    state: Arc<State>,
     /// Dropping it ends the proxy.
     _accepting: JoinSet<()>,
 }
 
 impl Link {
-    pub(super) async fn start(store: &str, failure: Failure) -> Result<Self> {
+    pub(super) async fn start(store: &str, delay: Duration, failure: Failure) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let endpoint = format!("http://{}", listener.local_addr()?);
         let store = store.trim_start_matches("http://").to_owned();
-        let is_down = Arc::new(AtomicBool::new(false));
-        let (mut accepting, switch) = (JoinSet::new(), is_down.clone());
+        let state = Arc::new(State { delay, failure, is_down: false.into(), requests: 0.into() });
+        let (mut accepting, shared) = (JoinSet::new(), state.clone());
         accepting.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(forward(client, store.clone(), switch.clone(), failure));
+                tokio::spawn(forward(client, store.clone(), shared.clone()));
             }
         });
-        Ok(Self { endpoint, is_down, _accepting: accepting })
+        Ok(Self { endpoint, state, _accepting: accepting })
     }
 
     pub(super) fn set_down(&self, is_down: bool) {
-        self.is_down.store(is_down, Ordering::Relaxed);
+        self.state.is_down.store(is_down, Ordering::Relaxed);
+    }
+
+    /// The number of requests since the last call.
+    pub(super) fn take_requests(&self) -> u32 {
+        self.state.requests.swap(0, Ordering::Relaxed)
     }
 }
 
 /// A request begins with the client's first bytes after an answer.
-async fn forward(
-    mut client: TcpStream,
-    store: String,
-    is_down: Arc<AtomicBool>,
-    failure: Failure,
-) -> std::io::Result<()> {
+async fn forward(mut client: TcpStream, store: String, state: Arc<State>) -> std::io::Result<()> {
     let mut server = TcpStream::connect(store).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
@@ -79,9 +85,10 @@ async fn forward(
             continue;
         }
         if std::mem::take(&mut is_answered) {
-            sleep(DELAY).await;
-            if is_down.load(Ordering::Relaxed) {
-                return fail(client, failure).await;
+            state.requests.fetch_add(1, Ordering::Relaxed);
+            sleep(state.delay).await;
+            if state.is_down.load(Ordering::Relaxed) {
+                return fail(client, state.failure).await;
             }
         }
         server.write_all(&request).await?;
