@@ -33,6 +33,7 @@ mod header;
 mod inflation;
 mod members;
 mod packer;
+mod sparse;
 mod unpacker;
 mod workers;
 

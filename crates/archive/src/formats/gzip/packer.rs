@@ -3,6 +3,8 @@
 //! For Kubernetes objects as protobuf, level 1 of libdeflate needs two thirds of the time of level 6, and the result is
 //! 8 % larger. For JSON it is almost a quarter larger. So from time to time a block is compressed at both levels, and
 //! the result decides about the next blocks.
+//!
+//! After a block that has hardly shrunk, a few excerpts show whether the next one is worth compressing at all.
 
 use std::fmt;
 use std::sync::{
@@ -15,6 +17,7 @@ use flate2::{Compress, Compression, Crc, FlushCompress, Status};
 use libdeflater::{CompressionLvl, Compressor};
 
 use super::header::{self, HEADER, TRAILER};
+use super::sparse;
 use crate::{
     base::pool::Pool,
     error::{Error, Result},
@@ -35,6 +38,9 @@ const SHORTEST_QUICK: usize = 64 << 10;
 /// The result of the faster level may be a sixth larger. Processor time beside an etcd is more expensive than space
 /// in a store, and no block of Kubernetes objects needed more in the measurements.
 const MAX_LOSS: usize = 6;
+
+/// The excerpts are this many bytes from each of sixteen parts of a block.
+const EXCERPT: usize = 2 << 10;
 
 /// The result of the last sample, shared by all threads of a backup.
 #[derive(Debug, Default)]
@@ -58,11 +64,21 @@ pub(super) struct Packer {
     /// Freeing so large a buffer would make glibc keep later ones in the arena of each thread.
     output: Option<Vec<u8>>,
     members: Pool,
+    /// Whether the last block kept more than half of its size.
+    was_dense: bool,
+    sparse: Vec<u8>,
 }
 
 impl Packer {
     pub(super) fn new(levels: Arc<Levels>) -> Self {
-        Self { levels, quick: None, output: None, members: Pool::default() }
+        Self {
+            levels,
+            quick: None,
+            output: None,
+            members: Pool::default(),
+            was_dense: false,
+            sparse: Vec::new(),
+        }
     }
 
     /// Compresses at most one block.
@@ -70,8 +86,29 @@ impl Packer {
         if raw.len() < SHORTEST_QUICK {
             return self.with_flate2(raw);
         }
-        let number = self.levels.blocks.fetch_add(1, Ordering::Relaxed);
-        if number.is_multiple_of(SAMPLE_INTERVAL) {
+        let is_sample =
+            self.levels.blocks.fetch_add(1, Ordering::Relaxed).is_multiple_of(SAMPLE_INTERVAL);
+        let member = if !is_sample && self.was_dense && self.is_random(raw)? {
+            sparse::deflate(raw, &mut self.sparse);
+            member(&self.sparse, raw, &self.members)
+        } else {
+            self.compress(raw, is_sample)?
+        };
+        self.was_dense = member.len() > raw.len() / 2;
+        Ok(member)
+    }
+
+    /// Whether compression saves less than a sixteenth of the excerpts, apart from their runs of zeros.
+    fn is_random(&mut self, raw: &[u8]) -> Result<bool> {
+        // The odd length moves the excerpts across the database's pages.
+        let parts = raw.chunks(raw.len() / 16 + 257).filter_map(|part| part.get(..EXCERPT));
+        let excerpts = parts.collect::<Vec<_>>().concat();
+        sparse::deflate(&excerpts, &mut self.sparse);
+        Ok(self.quick(&excerpts)?.len() >= self.sparse.len() - self.sparse.len() / 16)
+    }
+
+    fn compress(&mut self, raw: &[u8], is_sample: bool) -> Result<Bytes> {
+        if is_sample {
             let quick = self.quick(raw)?;
             let small = self.small(raw)?;
             let tolerable = small.len().saturating_add(small.len() / MAX_LOSS);
@@ -175,6 +212,17 @@ mod tests {
             assert_eq!(packer.pack(&raw).unwrap(), packer.small(&raw).unwrap());
             assert!(!levels.is_quick_enough.load(Ordering::Relaxed));
         }
+    }
+
+    #[test]
+    fn random_values_are_stored_without_the_zeros_between_them() {
+        let mut pages = noise(BLOCK);
+        pages.chunks_mut(4096).for_each(|page| page[3000..].fill(0));
+        let (_, mut packer) = packer();
+        let compressed = packer.pack(&pages).unwrap();
+        let stored = packer.pack(&pages).unwrap();
+        assert!(stored != compressed && stored.len() < compressed.len() * 103 / 100);
+        assert!(packer.pack(&text(BLOCK)).unwrap().len() < BLOCK / 3);
     }
 
     #[test]
