@@ -293,7 +293,7 @@ async fn run_all(
     let mut scheduler = tokio::spawn(scheduler.run());
     let end_api = end.child_token();
     let mut server = tokio::spawn(server.run(end_api.clone()));
-    let mut health = tokio::spawn(health.run(end.clone()));
+    let mut health = tokio::spawn(health.run_apart(end.clone()));
     tokio::select! {
         ended = &mut scheduler => ended.context("the scheduler crashed")?,
         ended = &mut server => bail!("the API server ended unexpectedly: {ended:?}"),
@@ -311,5 +311,5 @@ async fn run_all(
     protecting.finish().await;
     end.cancel();
     server.await.context("the API server crashed")?;
-    health.await.context("the health server crashed")
+    Ok(health.await.context("the health server crashed")??)
 }

@@ -14,7 +14,7 @@ use hyper_util::service::TowerToHyperService;
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -133,6 +133,24 @@ impl Server {
         if timeout(this.limits.drain, ended).await.is_err() {
             tracing::warn!("aborting responses that did not finish in time");
         }
+    }
+
+    /// Like [`Self::run`], on a thread of its own. Probes are then answered whatever the other threads compute.
+    pub(crate) async fn run_apart(self, stop: CancellationToken) -> std::io::Result<()> {
+        let (listener, stop) = (self.listener.into_std()?, stop.child_token());
+        let Self { routes, certificates, clients, limits, metrics, .. } = self;
+        let _ends_with_this_future = stop.clone().drop_guard();
+        let serving = async move {
+            let listener = TcpListener::from_std(listener)?;
+            Self { listener, routes, certificates, clients, limits, metrics }.run(stop).await;
+            Ok(())
+        };
+        let (end, ended) = oneshot::channel();
+        std::thread::Builder::new().name("probes".into()).spawn(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            drop(end.send(runtime.and_then(|runtime| runtime.block_on(Box::pin(serving)))));
+        })?;
+        ended.await.map_err(std::io::Error::other)?
     }
 
     async fn connection(&self, stream: TcpStream, peer: SocketAddr, stop: CancellationToken) {

@@ -53,7 +53,7 @@ pub(crate) async fn run(options: Options) -> anyhow::Result<()> {
     let reporter = Reporter::new(&options);
     let server = Server::plain(listener, routes::all(reporter.clone()));
     // The token is never cancelled, so the health port answers until the process exits.
-    let server = tokio::spawn(server.run(CancellationToken::new()));
+    let server = tokio::spawn(server.run_apart(CancellationToken::new()));
     tokio::select! {
         ended = Box::pin(protect(&options, &reporter, &stop)) => ended,
         ended = server => bail!("the health server ended unexpectedly: {ended:?}"),
