@@ -252,7 +252,9 @@ impl Copier {
                 let copying: Vec<_> = batch.iter().map(|one| copy_one(one)).collect();
                 let (outcomes, parts): (Vec<_>, Vec<_>) =
                     join_all(copying).await.into_iter().unzip();
-                parts.into_iter().for_each(|part| done.add(part));
+                for part in parts {
+                    done.add(part);
+                }
                 results = outcomes.into_iter();
             }
             match results.next().unwrap_or(Ok(())) {

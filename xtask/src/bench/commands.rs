@@ -7,6 +7,7 @@ mod shape;
 mod site;
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::path::PathBuf;
 
 use ::tests::progress::Progress;
@@ -114,12 +115,12 @@ async fn measure(
     for &job in jobs {
         let (comparator, _) = job.goal(&shape);
         let measuring = async {
-            if !comparators.contains_key(&comparator) {
+            if let Entry::Vacant(entry) = comparators.entry(comparator) {
                 let mut seconds = Vec::new();
                 for _ in 0..runs {
                     seconds.push(Box::pin(site.compare(comparator)).await?);
                 }
-                comparators.insert(comparator, median(&seconds));
+                entry.insert(median(&seconds));
             }
             let mut costs = Vec::new();
             for number in numbers.by_ref().take(runs.into()) {

@@ -59,13 +59,6 @@ impl Operator {
         self.wait_for_rollout().await
     }
 
-    /// Runs another image, which new sidecars and members then get too.
-    pub(crate) async fn set_image(&self, image: &str) -> Result<()> {
-        let container = format!("{NAME}={image}");
-        self.kubectl.run(&["-n", NAME, "set", "image", "deployment", NAME, &container]).await?;
-        self.wait_for_rollout().await
-    }
-
     async fn wait_for_rollout(&self) -> Result<()> {
         let rolled_out = await_condition(self.deployments(), NAME, is_rolled_out);
         let waited = tokio::time::timeout(ROLLOUT, rolled_out).await;

@@ -120,7 +120,9 @@ impl Site<'_> {
             Job::NextWrite => return Box::pin(self.next_write(&other)).await,
             Job::Probe => return Box::pin(self.probe()).await,
         };
-        self.bucket.iter().for_each(|(_, link)| drop(link.take_requests()));
+        if let Some((_, link)) = &self.bucket {
+            link.take_requests();
+        }
         let cost = cost::measure(&mut ours).await?;
         if job == Job::Revert {
             self.check_keys().await?;

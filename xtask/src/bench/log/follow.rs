@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -25,7 +23,6 @@ pub(in crate::bench) struct Follow {
     child: Child,
     id: u32,
     stored: watch::Receiver<Stored>,
-    warnings: Arc<AtomicU32>,
     reading: JoinHandle<()>,
 }
 
@@ -41,9 +38,8 @@ impl Follow {
         let mut child = follow.stderr(Stdio::piped()).kill_on_drop(true).spawn()?;
         let (id, log) = child.id().zip(child.stderr.take()).context("`follow` has ended")?;
         let (send, stored) = watch::channel(Stored::new());
-        let warnings = Arc::new(AtomicU32::new(0));
-        let reading = tokio::spawn(read(log, send, warnings.clone()));
-        let mut follow = Self { child, id, stored, warnings, reading };
+        let reading = tokio::spawn(read(log, send));
+        let mut follow = Self { child, id, stored, reading };
         follow.stored(0).await?;
         Ok(follow)
     }
@@ -65,11 +61,6 @@ impl Follow {
         Ok(ages)
     }
 
-    /// The number of warnings so far. Each overload of the change log causes one.
-    pub(in crate::bench) fn warnings(&self) -> u32 {
-        self.warnings.load(Ordering::Relaxed)
-    }
-
     pub(in crate::bench) fn peak_mib(&self) -> Result<f64> {
         memory(self.id, "VmHWM:").context("`follow` has ended")
     }
@@ -86,14 +77,13 @@ impl Follow {
 }
 
 /// Prints the other lines, which are warnings.
-async fn read(log: ChildStderr, stored: watch::Sender<Stored>, warnings: Arc<AtomicU32>) {
+async fn read(log: ChildStderr, stored: watch::Sender<Stored>) {
     let mut lines = BufReader::new(log).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         let event: serde_json::Value = serde_json::from_str(&line).unwrap_or_default();
         if let Some(last) = event.get("stored").and_then(serde_json::Value::as_u64) {
             stored.send_modify(|all| _ = all.entry(last).or_insert_with(Instant::now));
         } else {
-            warnings.fetch_add(1, Ordering::Relaxed);
             eprintln!("{line}");
         }
     }
