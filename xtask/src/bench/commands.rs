@@ -3,6 +3,7 @@
 
 mod jobs;
 pub(super) mod log;
+mod plugin;
 mod shape;
 mod site;
 
@@ -12,12 +13,14 @@ use std::path::PathBuf;
 
 use ::tests::progress::Progress;
 use anyhow::{Result, ensure};
+use clap::ValueEnum;
 use clap::builder::PossibleValuesParser;
 
 use self::shape::{AXES, Axis, Job, Shape};
 use self::site::Site;
 use super::cost::Cost;
 use super::figure::median;
+use super::kubernetes::on_the_local_kubernetes;
 use super::programs::Programs;
 use crate::page;
 
@@ -44,6 +47,23 @@ pub(crate) struct Options {
     /// Measure the programs that were built last, and build none
     #[arg(long)]
     as_built: bool,
+    /// The part that runs inside the local Kubernetes
+    #[arg(long, hide = true)]
+    inside: bool,
+}
+
+impl Options {
+    /// The arguments with which one axis is measured inside the local Kubernetes.
+    fn inside(&self, axis: &Axis, jobs: &[Job]) -> Vec<String> {
+        let Self { percent, runs, .. } = self;
+        let flags = format!(
+            "commands --inside --as-built --percent={percent} --runs={runs} --axes={}",
+            axis.name
+        );
+        let names = jobs.iter().filter_map(ValueEnum::to_possible_value);
+        let only = names.map(|it| format!("--only={}", it.get_name()));
+        flags.split(' ').map(str::to_owned).chain(only).collect()
+    }
 }
 
 /// One job at one size.
@@ -61,12 +81,14 @@ pub(super) async fn run(options: &Options) -> Result<()> {
         (programs.sidecar, programs.restore_init) =
             (folder.join("etcd-backup-sidecar"), folder.join("etcd-restore-init"));
     }
-    page::install_packages(&progress).await?;
-    page::install_browser(&progress).await?;
-    println!(
-        "| Axis | Command | Usual s | Tenfold s | Growth | CPU s | MiB | TMPDIR MiB | Requests | Comparator | s | Ratio | Missed |"
-    );
-    println!("{}|", "|---".repeat(13));
+    if !options.inside {
+        page::install_packages(&progress).await?;
+        page::install_browser(&progress).await?;
+        println!(
+            "| Axis | Command | Usual s | Tenfold s | Growth | CPU s | MiB | TMPDIR MiB | Requests | Comparator | s | Ratio | Missed |"
+        );
+        println!("{}|", "|---".repeat(13));
+    }
     let mut failures = 0;
     for axis in AXES
         .iter()
@@ -79,6 +101,10 @@ pub(super) async fn run(options: &Options) -> Result<()> {
             .filter(|it| options.only.is_empty() || options.only.contains(it))
             .collect();
         if jobs.is_empty() {
+            continue;
+        }
+        if axis.usual.is_on_kubernetes && !options.inside {
+            on_the_local_kubernetes(options.inside(axis, &jobs), true, &progress).await?;
             continue;
         }
         let [usual, large] = [1, 10].map(|factor| {
@@ -136,6 +162,9 @@ async fn measure(
             })
         };
         all.push(Box::pin(measuring).await);
+    }
+    if let Some(plugin) = site.plugin {
+        plugin.stop().await?;
     }
     Ok(all)
 }

@@ -87,6 +87,8 @@ impl Site<'_> {
             ours
         };
         let mut ours = match job {
+            Job::Once if self.plugin.is_some() => self.either(&["backup"])?,
+            Job::Drill if self.plugin.is_some() => self.either(&["drill"])?,
             Job::Once => self.sidecar(&["once", "--store", &other])?,
             Job::Restore => restore_init(&["run", "--data-dir", &out, "--skip-leased=false"]),
             Job::Drill => restore_init(&["drill"]),
@@ -97,15 +99,15 @@ impl Site<'_> {
             Job::List => self.sidecar(&["list"])?,
             Job::Prune => self.sidecar(&["prune", "--dry-run", "--max-backups=5"])?,
             Job::Show => self.sidecar(&["show", "--at=latest"])?,
-            Job::Keys => self.sidecar(&["keys"])?,
-            Job::Get => self.sidecar(&["get", &key])?,
-            Job::Usage => self.sidecar(&["usage"])?,
+            Job::Keys => self.either(&["keys"])?,
+            Job::Get => self.either(&["get", &key])?,
+            Job::Usage => self.either(&["usage"])?,
             Job::Users => self.sidecar(&["users", "--at=latest"])?,
-            Job::Diff => self.sidecar(&["diff", "--from=2"])?,
-            Job::History => self.sidecar(&["history", "--prefix="])?,
-            Job::Summary => self.sidecar(&["history", "--summary"])?,
+            Job::Diff => self.either(&["diff", "--from=2"])?,
+            Job::History => self.either(&["history", "--prefix="])?,
+            Job::Summary => self.either(&["history", "--summary"])?,
             Job::Preview => {
-                let mut preview = self.sidecar(&["put-back", "--at=latest"])?;
+                let mut preview = self.either(&["put-back", "--at=latest"])?;
                 preview.args(
                     (0..self.shape.prefixes).map(|it| format!("--prefix={}", Shape::prefix(it))),
                 );

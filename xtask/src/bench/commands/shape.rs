@@ -25,6 +25,8 @@ pub(super) struct Shape {
     pub runs: u32,
     /// The delay of each request to the bucket. Without one, the store is a folder.
     pub latency_ms: Option<u32>,
+    /// Whether commands go through the plugin.
+    pub is_on_kubernetes: bool,
 }
 
 const SMALL: Shape = Shape {
@@ -40,6 +42,7 @@ const SMALL: Shape = Shape {
     pieces: 0,
     runs: 1,
     latency_ms: None,
+    is_on_kubernetes: false,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -82,7 +85,7 @@ pub(super) struct Axis {
     pub jobs: &'static [Job],
 }
 
-pub(super) const AXES: [Axis; 12] = {
+pub(super) const AXES: [Axis; 13] = {
     use Job::{
         Copy, Diff, Drill, Fetch, Get, History, Import, Keys, List, NextWrite, Once, Page, Preview,
         Probe, Prune, Restore, Revert, Show, Summary, Usage, Users, Verify,
@@ -166,6 +169,12 @@ pub(super) const AXES: [Axis; 12] = {
             usual: Shape { users: 25, ..SMALL },
             size: |it| &mut it.users,
             jobs: &[Once, Restore, Users],
+        },
+        Axis {
+            name: "plugin",
+            usual: Shape { keys: 30_000, is_on_kubernetes: true, ..SMALL },
+            size: |it| &mut it.keys,
+            jobs: &[Keys, Get, Usage, Diff, History, Summary, Preview, Once, Drill],
         },
     ]
 };

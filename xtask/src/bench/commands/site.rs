@@ -21,6 +21,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::log;
+use super::plugin::Plugin;
 use super::shape::{BATCH, Shape, Values};
 use crate::bench::by_hand;
 use crate::bench::link::{Failure, Link};
@@ -39,6 +40,8 @@ pub(super) struct Site<'a> {
     pub client: Client,
     /// The archive is in a folder too, for the comparators.
     pub bucket: Option<(s3::Server, Link)>,
+    /// A Cluster with the same keys. Our commands then use it, and only the comparators use the rest.
+    pub plugin: Option<Plugin>,
     folder: TempDir,
 }
 
@@ -50,10 +53,10 @@ impl<'a> Site<'a> {
         let etcd =
             servers::started(Box::pin(Cluster::start_with(Version::V3_6, 1, &flags))).await?;
         let client = timeout(LIMIT, Client::connect([by_hand::url(&etcd)?], None)).await??;
-        let mut site = Self { programs, shape, etcd, client, bucket: None, folder };
+        let mut site = Self { programs, shape, etcd, client, bucket: None, plugin: None, folder };
         fs::create_dir(site.path("tmp"))?;
         fs::create_dir(site.path(STORE))?;
-        timeout(LIMIT, Box::pin(site.fill())).await??;
+        timeout(LIMIT, Box::pin(fill(site.client.clone(), &shape))).await??;
         by_hand::save(&site.etcd, &site.path("snapshot.db")).await?;
         Box::pin(site.write_archive()).await?;
         if let Some(latency) = shape.latency_ms {
@@ -65,42 +68,10 @@ impl<'a> Site<'a> {
             let link = Link::start(&server.endpoint(), delay, Failure::Closed).await?;
             site.bucket = Some((server, link));
         }
-        Ok(site)
-    }
-
-    async fn fill(&mut self) -> Result<()> {
-        let Shape { keys, leases, users, .. } = self.shape;
-        let grant = |id: u32| {
-            let (mut client, options) =
-                (self.client.clone(), etcd_client::LeaseGrantOptions::new().with_id(id.into()));
-            async move { client.lease_grant(36_000, Some(options)).await.map(drop) }
-        };
-        stream::iter(1..=leases).map(grant).buffer_unordered(64).try_collect::<()>().await?;
-        for name in (0..users).map(|number| format!("user-{number}")) {
-            self.client.role_add(&*name).await?;
-            self.client.user_add(&*name, "plum", None).await?;
-            self.client.user_grant_role(&*name, &*name).await?;
+        if shape.is_on_kubernetes {
+            site.plugin = Some(Box::pin(Plugin::start(&shape)).await?);
         }
-        let mut values = Values::new(&self.shape);
-        let write = |first: u32| {
-            let put = |number: u32| {
-                let lease = number.checked_rem(leases).map_or(0, |it| i64::from(it) + 1);
-                TxnOp::put(
-                    self.shape.key(number),
-                    values.next(),
-                    Some(PutOptions::new().with_lease(lease)),
-                )
-            };
-            let (mut client, puts) = (
-                self.client.clone(),
-                (first..keys.min(first + BATCH)).map(put).collect::<Vec<_>>(),
-            );
-            async move { client.txn(Txn::new().and_then(puts)).await.map(drop) }
-        };
-        // The planted log needs each key's creation revision.
-        let writers = if self.shape.revisions > 0 { 1 } else { 8 };
-        let batches = stream::iter((0..keys).step_by(BATCH.try_into()?));
-        Ok(batches.map(write).buffer_unordered(writers).try_collect().await?)
+        Ok(site)
     }
 
     /// Takes a backup, repeats it in the minutes before, and continues it with a log.
@@ -141,6 +112,11 @@ impl<'a> Site<'a> {
         Ok(sidecar)
     }
 
+    /// A command that both the plugin and the program have.
+    pub fn either(&self, words: &[&str]) -> Result<Command> {
+        if self.plugin.is_some() { Plugin::command(words) } else { self.sidecar(words) }
+    }
+
     pub fn ours(&self, program: &Path, words: &[&str]) -> Command {
         let mut ours = command(program);
         ours.args(words).envs(self.programs.environment.clone()).stderr(Stdio::null());
@@ -151,4 +127,33 @@ impl<'a> Site<'a> {
             .env("PATH", Version::V3_6.program("etcd").with_file_name(""));
         ours
     }
+}
+
+pub(super) async fn fill(mut client: Client, shape: &Shape) -> Result<()> {
+    let Shape { keys, leases, users, .. } = *shape;
+    let grant = |id: u32| {
+        let (mut client, options) =
+            (client.clone(), etcd_client::LeaseGrantOptions::new().with_id(id.into()));
+        async move { client.lease_grant(36_000, Some(options)).await.map(drop) }
+    };
+    stream::iter(1..=leases).map(grant).buffer_unordered(64).try_collect::<()>().await?;
+    for name in (0..users).map(|number| format!("user-{number}")) {
+        client.role_add(&*name).await?;
+        client.user_add(&*name, "plum", None).await?;
+        client.user_grant_role(&*name, &*name).await?;
+    }
+    let mut values = Values::new(shape);
+    let write = |first: u32| {
+        let put = |number: u32| {
+            let lease = number.checked_rem(leases).map_or(0, |it| i64::from(it) + 1);
+            TxnOp::put(shape.key(number), values.next(), Some(PutOptions::new().with_lease(lease)))
+        };
+        let (mut client, puts) =
+            (client.clone(), (first..keys.min(first + BATCH)).map(put).collect::<Vec<_>>());
+        async move { client.txn(Txn::new().and_then(puts)).await.map(drop) }
+    };
+    // The planted log needs each key's creation revision.
+    let writers = if shape.revisions > 0 { 1 } else { 8 };
+    let batches = stream::iter((0..keys).step_by(BATCH.try_into()?));
+    Ok(batches.map(write).buffer_unordered(writers).try_collect().await?)
 }
