@@ -1,7 +1,6 @@
 //! Baselines without Kubernetes: the seconds that the usual tools need for the same work.
 
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Instant;
 
 use ::tests::command::command;
@@ -19,14 +18,14 @@ const VERSION: Version = Version::V3_6;
 pub(super) async fn save(etcd: &Cluster, file: &Path) -> Result<f64> {
     let mut save = command(VERSION.program("etcdctl"));
     save.args(["--endpoints", url(etcd)?, "snapshot", "save"]).arg(file);
-    Ok(cost::measure(save.stderr(Stdio::null())).await?.seconds)
+    Ok(cost::measure(&mut save).await?.seconds)
 }
 
 /// Runs `etcdutl snapshot restore`, with the flags that make watchers notice it.
 pub(super) async fn restore(snapshot: &Path, data: &Path) -> Result<f64> {
     let mut restore = command(VERSION.program("etcdutl"));
     restore.args(["snapshot", "restore", "--bump-revision=1000000000", "--mark-compacted"]);
-    restore.arg(snapshot).arg("--data-dir").arg(data).stderr(Stdio::null());
+    restore.arg(snapshot).arg("--data-dir").arg(data);
     Ok(cost::measure(&mut restore).await?.seconds)
 }
 

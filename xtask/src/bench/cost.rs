@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use testbed::member::memory;
 use tokio::process::Command;
 
@@ -37,7 +37,9 @@ impl Cost {
 /// Runs a program, which has to succeed.
 pub(super) async fn measure(what: &mut Command) -> Result<Cost> {
     let (start, before) = (Instant::now(), cpu_seconds_of_exited_children()?);
+    let mut errors = tempfile::NamedTempFile::new()?;
     let mut child = what
+        .stderr(errors.reopen()?)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .kill_on_drop(true)
@@ -56,7 +58,15 @@ pub(super) async fn measure(what: &mut Command) -> Result<Cost> {
         }
         ensure!(start.elapsed() < LIMIT, "{} did not end", what.as_std().get_program().display());
     };
-    ensure!(status.success(), "{:?} ended with {status}", what.as_std());
+    if !status.success() {
+        let (program, words): (_, Vec<_>) =
+            (what.as_std().get_program(), what.as_std().get_args().collect());
+        bail!(
+            "{} {words:?} ended with {status}: {}",
+            program.display(),
+            std::io::read_to_string(&mut errors)?
+        );
+    }
     let seconds = start.elapsed().as_secs_f64();
     let processor = cpu_seconds_of_exited_children()? - before;
     Ok(Cost { seconds, processor, peak_mib, temporary_mib })

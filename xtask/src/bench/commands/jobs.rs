@@ -83,7 +83,7 @@ impl Site<'_> {
         let (key, snapshot) = (self.shape.key(1), self.path("snapshot.db").display().to_string());
         let restore_init = |words: &[&str]| {
             let mut ours = self.ours(&self.programs.restore_init, words);
-            ours.args(["--from", &store]);
+            ours.args(["--from", &store, "--cluster=kv"]);
             ours
         };
         let mut ours = match job {
@@ -93,7 +93,7 @@ impl Site<'_> {
             Job::Restore => restore_init(&["run", "--data-dir", &out, "--skip-leased=false"]),
             Job::Drill => restore_init(&["drill"]),
             Job::Fetch => self.sidecar(&["fetch", "--at=latest", "-o", &out])?,
-            Job::Import => self.sidecar(&["import", "--file", &snapshot, "--store", &other])?,
+            Job::Import => self.sidecar(&["import", &snapshot, "--store", &other])?,
             Job::Verify => self.sidecar(&["verify", "--all"])?,
             Job::Copy => self.sidecar(&["copy", "--from", &store, "--to", &other])?,
             Job::List => self.sidecar(&["list"])?,
