@@ -1,6 +1,7 @@
 //! Runs each job, and its comparator.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -93,7 +94,9 @@ impl Site<'_> {
             Job::Restore => restore_init(&["run", "--data-dir", &out, "--skip-leased=false"]),
             Job::Drill => restore_init(&["drill"]),
             Job::Fetch => self.sidecar(&["fetch", "--at=latest", "-o", &out])?,
-            Job::Import => self.sidecar(&["import", &snapshot, "--store", &other])?,
+            Job::Import => {
+                self.sidecar(&["import", "--cluster=kv", &snapshot, "--store", &other])?
+            }
             Job::Verify => self.sidecar(&["verify", "--all"])?,
             Job::Copy => self.sidecar(&["copy", "--from", &store, "--to", &other])?,
             Job::List => self.sidecar(&["list"])?,
@@ -141,8 +144,7 @@ impl Site<'_> {
     }
 
     pub async fn compare(&self, comparator: Comparator) -> Result<f64> {
-        let (out, snapshot) =
-            (std::path::PathBuf::from(self.out().await?), self.path("snapshot.db"));
+        let (out, snapshot) = (PathBuf::from(self.out().await?), self.path("snapshot.db"));
         Ok(match comparator {
             Comparator::SnapshotSave => by_hand::save(&self.etcd, &out).await?,
             Comparator::SnapshotRestore => {
@@ -225,11 +227,12 @@ impl Site<'_> {
         let mistake = self.delete_all().await?;
         timeout(LIMIT, self.client.clone().put("/next", "1", None)).await??;
         let start = Instant::now();
-        // The write may be in a new backup instead of a piece.
-        let next = format!("--at={}", mistake + 1);
-        while cost::measure(&mut self.sidecar(&["show", &next, "--store", store])?).await.is_err() {
+        // The names of pieces and of manifests have their last revision.
+        let next = format!("-{:016x}", mistake + 1);
+        let folder = Path::new(store.trim_start_matches("file://"));
+        while !cost::files(folder).iter().any(|file| file.to_string_lossy().contains(&next)) {
             ensure!(start.elapsed() < LIMIT, "the write is not stored");
-            sleep(Duration::from_millis(500)).await;
+            sleep(Duration::from_millis(50)).await;
         }
         let cost = Cost::of_wait(start.elapsed(), follow.peak_mib()?);
         follow.stop().await?;
