@@ -136,9 +136,15 @@ pub(super) async fn find(
         has_objects,
         has_match: false,
     };
-    for (start, is_prefix) in source.selection.parts() {
+    let mut selected = source.selection.parts().peekable();
+    while let Some((start, is_prefix)) = selected.next() {
         if is_prefix {
-            join.add_prefix(Parts::new(source.clone(), start), start, &bar).await?;
+            let mut prefixes = VecDeque::from([start.to_vec()]);
+            while let Some((next, _)) = selected.next_if(|(_, is_prefix)| *is_prefix) {
+                prefixes.push_back(next.to_vec());
+            }
+            join.missing_before(Some(start)).await?;
+            join.add_prefixes(Parts::new(source.clone(), prefixes), &bar).await?;
         } else if let Some(now) = client.get_at(start, source.revision).await.map_err(unreadable)? {
             join.add(LiveKey::new(now, &source)?).await?;
         }
@@ -209,16 +215,10 @@ struct Join<'a> {
 }
 
 impl Join<'_> {
-    /// Takes the keys of the running etcd that have the next prefix.
-    async fn add_prefix(
-        &mut self,
-        mut parts: Parts,
-        prefix: &[u8],
-        bar: &Bar,
-    ) -> anyhow::Result<()> {
-        self.missing_before(Some(prefix)).await?;
+    /// Takes the keys of the running etcd that have the next prefixes.
+    async fn add_prefixes(&mut self, mut parts: Parts, bar: &Bar) -> anyhow::Result<()> {
         loop {
-            parts.start(|count| self.then.part_end(prefix, count))?;
+            parts.start(|prefix, count| self.then.part_end(prefix, count))?;
             match parts.next().await? {
                 None => return Ok(()),
                 Some(Read::Before(key)) => self.missing_before(Some(&key)).await?,

@@ -1,4 +1,4 @@
-//! Reads the keys of the running etcd that have a prefix, in several parts at once.
+//! Reads the keys of the running etcd that have some prefixes, in several parts at once.
 //!
 //! etcd stores values in the order of their revisions, and maps its database without read-ahead. So in the order of
 //! the keys, each value that is not cached costs one read from the disk, and one request waits for them one by one.
@@ -65,13 +65,15 @@ struct Part {
     pages: mpsc::Receiver<Vec<LiveKey>>,
     /// Returns the mean size of a key with its value.
     task: JoinHandle<anyhow::Result<usize>>,
-    until: Option<Vec<u8>>,
+    /// Where the next part begins.
+    next: Option<Vec<u8>>,
 }
 
 /// If it is dropped, its tasks end after their current page.
 pub(super) struct Parts {
     source: Arc<Source>,
-    prefix: Vec<u8>,
+    /// In order. The next part belongs to the first.
+    prefixes: VecDeque<Vec<u8>>,
     /// Where the next part begins; `None` after the last.
     from: Option<Vec<u8>>,
     count: u16,
@@ -79,26 +81,28 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    pub fn new(source: Arc<Source>, prefix: &[u8]) -> Self {
-        let from = Some(prefix.to_vec());
-        Self { source, prefix: prefix.to_vec(), from, count: FIRST_KEYS, started: VecDeque::new() }
+    pub fn new(source: Arc<Source>, prefixes: VecDeque<Vec<u8>>) -> Self {
+        let from = prefixes.front().cloned();
+        Self { source, prefixes, from, count: FIRST_KEYS, started: VecDeque::new() }
     }
 
-    /// Starts as many parts as may run. `end` returns where a part with about that many keys ends, or `None` for the
-    /// end of the prefix.
+    /// Starts as many parts as may run. `end` returns where a part of a prefix with about that many keys ends, or
+    /// `None` for the end of the prefix.
     pub fn start(
         &mut self,
-        mut end: impl FnMut(u16) -> anyhow::Result<Option<Vec<u8>>>,
+        mut end: impl FnMut(&[u8], u16) -> anyhow::Result<Option<Vec<u8>>>,
     ) -> anyhow::Result<()> {
         while self.started.len() < AT_ONCE
             && let Some(from) = self.from.take()
+            && let Some(prefix) = self.prefixes.front().cloned()
         {
-            let until = end(self.count)?;
-            self.from.clone_from(&until);
+            let until = end(&prefix, self.count)?;
+            self.prefixes.pop_front_if(|_| until.is_none());
+            self.from = until.clone().or_else(|| self.prefixes.front().cloned());
             let (send, pages) = mpsc::channel(1);
-            let range = Range { prefix: self.prefix.clone(), from, until: until.clone() };
+            let range = Range { prefix, from, until };
             let task = tokio::spawn(read(self.source.clone(), range, self.count, send));
-            self.started.push_back(Part { pages, task, until });
+            self.started.push_back(Part { pages, task, next: self.from.clone() });
         }
         Ok(())
     }
@@ -113,7 +117,7 @@ impl Parts {
         let size = part.task.await??;
         let fitting = u16::try_from(PART_SIZE / size.max(1)).unwrap_or(u16::MAX);
         self.count = fitting.clamp(1, MOST_KEYS);
-        Ok(part.until.map(Read::Before))
+        Ok(part.next.map(Read::Before))
     }
 }
 
