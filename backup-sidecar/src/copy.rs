@@ -94,11 +94,13 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    /// Adds what was done for one backup.
+    /// Adds what was done for one backup or one run.
     fn add(&mut self, part: Self) {
         self.backups += part.backups;
         self.bytes += part.bytes;
+        self.pieces += part.pieces;
         self.repaired += part.repaired;
+        self.vanished.extend(part.vanished);
         self.skipped.extend(part.skipped);
         self.lacking = self.lacking.take().max(part.lacking);
     }

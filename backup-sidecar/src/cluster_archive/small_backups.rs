@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use archive_reader::Backup;
 
-const PARALLEL: usize = 8;
+const PARALLEL: usize = 12;
 /// A larger database keeps the CPU and the network busy by itself, and its buffers take more memory.
 const SMALL: u64 = 8 << 20;
 

@@ -18,12 +18,19 @@ use archive_reader::Inventory;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use jiff::SignedDuration;
+use tokio::sync::Semaphore;
 
 use super::{Copier, Summary, objects::put};
 use crate::change_log::MERGED_SIZE;
 use crate::cluster_archive::merged::{steps, without_false_merges, without_merged};
 
-const CONCURRENT_PIECES: usize = 4;
+/// Each crash leaves a run, which may have only one piece.
+const CONCURRENT_RUNS: usize = 8;
+/// In all runs together. A small piece waits mostly for the store's answers.
+const CONCURRENT_PIECES: usize = 16;
+/// A piece is held in memory, so one of more than this size counts as [`WEIGHT_OF_LARGE`] pieces.
+const SMALL: u64 = 256 << 10;
+const WEIGHT_OF_LARGE: u32 = 4;
 /// No merge replaces a piece of this age any more, so it is locked.
 const SETTLED: SignedDuration = SignedDuration::from_mins(25);
 
@@ -65,18 +72,25 @@ impl Copier {
         done.logged_until = listed.map(|piece| piece.name.time).max();
         let mut runs: BTreeMap<_, _> =
             copied.listed_runs().into_iter().map(|run| (run.id, run)).collect();
-        let mut outcome = Ok(());
-        for source in first.signed_runs().collect::<Vec<_>>() {
-            let id = source.run.id;
-            let target = copied.signed_runs().find(|stored| stored.run.id == id);
-            let there = runs.entry(id).or_insert(Run { id, info: None, pieces: Vec::new() });
-            let copying = async {
-                if self.begin_run(source, target, done).await? {
-                    self.run(first, source, there, done).await?;
-                }
-                Ok(())
-            };
-            match copying.await {
+        let targets: BTreeMap<_, _> = copied.signed_runs().map(|it| (it.run.id, it)).collect();
+        let (this, room, mut outcome) = (&*self, &Semaphore::new(CONCURRENT_PIECES), Ok(()));
+        let all = first.signed_runs().map(|source| {
+            let (id, mut part) = (source.run.id, Summary::default());
+            let target = targets.get(&id).copied();
+            let mut there = runs.remove(&id).unwrap_or(Run { id, info: None, pieces: Vec::new() });
+            Box::pin(async move {
+                let result = match this.begin_run(source, target, &mut part).await {
+                    Ok(true) => this.run(first, source, &mut there, room, &mut part).await,
+                    other => other.map(drop),
+                };
+                (there, part, result)
+            })
+        });
+        let mut finished = stream::iter(all.collect::<Vec<_>>()).buffered(CONCURRENT_RUNS);
+        while let Some((there, part, result)) = finished.next().await {
+            runs.insert(there.id, there);
+            done.add(part);
+            match result {
                 // The next run would wait just as long.
                 Err(error @ Error::Timeout(_)) => return Err(error),
                 // The run has expired meanwhile.
@@ -84,6 +98,7 @@ impl Copier {
                 other => outcome = outcome.and(other),
             }
         }
+        drop(finished);
         let Some(lock) = self.to.lock else { return outcome };
         let now = self.to.clock.now();
         let mut settled: Vec<_> = runs.into_values().map(|run| without_merged(run).0).collect();
@@ -148,6 +163,7 @@ impl Copier {
         first: &Contents,
         stored: &StoredRun,
         there: &mut Run,
+        room: &Semaphore,
         done: &mut Summary,
     ) -> Result<()> {
         let id = stored.run.id;
@@ -168,11 +184,13 @@ impl Copier {
         let (names, merged) = (have.iter().collect::<BTreeSet<_>>(), Merged::of(there));
         // Names do not show whether a piece has the marks of an empty one before it, so empty ones are always copied.
         let is_covered = |name: &PieceName| is_readable && !name.is_empty() && merged.covers(name);
-        let new = source.pieces.into_iter().map(|piece| piece.name);
-        let new: Vec<_> = new.filter(|name| !names.contains(name) && !is_covered(name)).collect();
+        let mut new = source.pieces;
+        new.retain(|piece| !names.contains(&piece.name) && !is_covered(&piece.name));
         let have = &have;
-        let copies = stream::iter(new)
-            .map(|piece| async move { (piece, self.piece(id, piece, have).await) });
+        let copies = stream::iter(new).map(|log::Listed { name, size, .. }| async move {
+            let _room = room.acquire_many(if size > SMALL { WEIGHT_OF_LARGE } else { 1 }).await;
+            (name, self.piece(id, name, have).await)
+        });
         let mut copies = copies.buffered(CONCURRENT_PIECES).boxed();
         while let Some((name, outcome)) = copies.next().await {
             match outcome {
