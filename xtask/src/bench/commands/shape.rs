@@ -85,7 +85,7 @@ pub(super) struct Axis {
     pub jobs: &'static [Job],
 }
 
-pub(super) const AXES: [Axis; 13] = {
+pub(super) const AXES: [Axis; 14] = {
     use Job::{
         Copy, Diff, Drill, Fetch, Get, History, Import, Keys, List, NextWrite, Once, Page, Preview,
         Probe, Prune, Restore, Revert, Show, Summary, Usage, Users, Verify,
@@ -100,7 +100,13 @@ pub(super) const AXES: [Axis; 13] = {
             name: "keys",
             usual: Shape { keys: 50_000, value_bytes: 200, ..SMALL },
             size: |it| &mut it.keys,
-            jobs: &[Once, Restore, Keys, Get, Usage, Diff, History, Summary, Preview, Revert],
+            jobs: &[Once, Restore, Keys, Get, Usage, Diff, History, Summary, Preview],
+        },
+        Axis {
+            name: "deletions",
+            usual: Shape { keys: 10_000, ..SMALL },
+            size: |it| &mut it.keys,
+            jobs: &[Revert],
         },
         Axis {
             name: "long-keys",
