@@ -61,7 +61,11 @@ async fn add_entries(etcd: &MemberClient, count: u64) -> Result<(), etcd::Error>
             if Instant::now() >= end {
                 break;
             }
-            etcd.alarms().await?;
+            match etcd.alarms().await {
+                // The entries themselves slow etcd down. An error would delay the next turn more each time.
+                Err(etcd::Error::Timeout(_)) => break,
+                listed => drop(listed?),
+            }
         }
         Ok::<(), etcd::Error>(())
     };
