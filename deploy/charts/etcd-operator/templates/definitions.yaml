@@ -292,8 +292,8 @@ spec:
                           x-kubernetes-validations:
                           - message: "a prefix must not be empty, begin or end with a space, or contain control characters: write one such as /blue/"
                             rule: >-
-                              self.all(prefix, prefix != '' && prefix == prefix.trim() &&
-                              !prefix.matches('[[:cntrl:]]'))
+                              self.all(prefix, prefix != '' && prefix.size() == prefix.trim().size() &&
+                              !prefix.matches('\\p{Cc}'))
                           - message: "a prefix is not a pattern: remove the * at its end"
                             rule: self.all(prefix, !prefix.endsWith('*'))
                         readWrite:
@@ -308,8 +308,8 @@ spec:
                           x-kubernetes-validations:
                           - message: "a prefix must not be empty, begin or end with a space, or contain control characters: write one such as /blue/"
                             rule: >-
-                              self.all(prefix, prefix != '' && prefix == prefix.trim() &&
-                              !prefix.matches('[[:cntrl:]]'))
+                              self.all(prefix, prefix != '' && prefix.size() == prefix.trim().size() &&
+                              !prefix.matches('\\p{Cc}'))
                           - message: "a prefix is not a pattern: remove the * at its end"
                             rule: self.all(prefix, !prefix.endsWith('*'))
                       required:

@@ -28,10 +28,11 @@ pub(crate) const USER_NAME: [Rule; 2] = [
     },
 ];
 
-/// An empty prefix, as a template leaves for a missing value, would allow all keys.
+/// An empty prefix, as a template leaves for a missing value, would allow all keys. Sizes and a short pattern cost less
+/// of the API server's budget.
 pub(crate) const PREFIXES: [Rule; 2] = [
     Rule {
-        rule: "self.all(prefix, prefix != '' && prefix == prefix.trim() && !prefix.matches('[[:cntrl:]]'))",
+        rule: r"self.all(prefix, prefix != '' && prefix.size() == prefix.trim().size() && !prefix.matches('\\p{Cc}'))",
         message: "a prefix must not be empty, begin or end with a space, or contain control characters: write one such \
                   as /blue/",
     },
