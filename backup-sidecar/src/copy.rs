@@ -238,9 +238,14 @@ impl Copier {
         for one in &first.backups {
             *starts.entry(one.id.start()).or_default() += 1;
         }
-        // Two backups of one second would claim the same folder, and a repair deletes before it writes.
-        let is_independent =
-            |one: &Backup| starts.get(&one.id.start()) == Some(&1) && !copied.contains_key(&one.id);
+        // Two backups of one second would claim the same folder, and a repair deletes before it writes. The newest one
+        // goes first, in case the copy is interrupted.
+        let newest = first.backups.first().map(|it| it.id);
+        let is_independent = |one: &Backup| {
+            starts.get(&one.id.start()) == Some(&1)
+                && !copied.contains_key(&one.id)
+                && Some(one.id) != newest
+        };
         let copy_one = async |one: &Backup| {
             let (copy, mut done) = (copied.get(&one.id).map(|it| &***it), Summary::default());
             let result =
