@@ -1,6 +1,7 @@
 //! `cargo xtask bench commands`: times each command on each shape of data in [`shape::AXES`], at a usual size and at ten
 //! times that, beside a comparator.
 
+mod fill;
 mod jobs;
 pub(super) mod log;
 mod plugin;

@@ -13,8 +13,9 @@ use testbed::member::{Place, memory};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::time::{sleep, timeout};
 
+use super::fill::LIMIT;
 use super::shape::{Job, ROOT, Shape, Values};
-use super::site::{LIMIT, STORE, Site};
+use super::site::{STORE, Site};
 use crate::bench::by_hand;
 use crate::bench::cost::{self, Cost};
 use crate::bench::log::follow::Follow;

@@ -8,8 +8,8 @@ use serde_json::json;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use super::fill::{LIMIT, fill};
 use super::shape::Shape;
-use super::site::{LIMIT, fill};
 use crate::bench::kubernetes::deploy_operator;
 use crate::cluster::{self, Namespace, S3Server, is_cluster_ready};
 use crate::images::{self, Profile};

@@ -12,24 +12,23 @@ use archive::formats::layout::BackupId;
 use archive::formats::manifest::Manifest;
 use archive::stores::Timeouts;
 use archive::stores::location::{Location, StoreUrl};
-use etcd_client::{Client, PutOptions, Txn, TxnOp};
-use futures::{StreamExt, TryStreamExt, stream};
+use etcd_client::Client;
 use jiff::SignedDuration;
 use tempfile::TempDir;
 use testbed::{cluster::Cluster, programs::Version, s3};
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use super::fill::{LIMIT, fill};
 use super::log;
 use super::plugin::Plugin;
-use super::shape::{BATCH, Shape, Values};
+use super::shape::Shape;
 use crate::bench::by_hand;
 use crate::bench::link::{Failure, Link};
 use crate::bench::programs::Programs;
 use crate::bench::protection::{BUCKET, rclone, store_at};
 use crate::servers;
 
-pub(super) const LIMIT: Duration = Duration::from_mins(20);
 /// The name of the store that has the archive.
 pub(super) const STORE: &str = "store";
 
@@ -127,33 +126,4 @@ impl<'a> Site<'a> {
             .env("PATH", Version::V3_6.program("etcd").with_file_name(""));
         ours
     }
-}
-
-pub(super) async fn fill(mut client: Client, shape: &Shape) -> Result<()> {
-    let Shape { keys, leases, users, .. } = *shape;
-    let grant = |id: u32| {
-        let (mut client, options) =
-            (client.clone(), etcd_client::LeaseGrantOptions::new().with_id(id.into()));
-        async move { client.lease_grant(36_000, Some(options)).await.map(drop) }
-    };
-    stream::iter(1..=leases).map(grant).buffer_unordered(64).try_collect::<()>().await?;
-    for name in (0..users).map(|number| format!("user-{number}")) {
-        client.role_add(&*name).await?;
-        client.user_add(&*name, "plum", None).await?;
-        client.user_grant_role(&*name, &*name).await?;
-    }
-    let mut values = Values::new(shape);
-    let write = |first: u32| {
-        let put = |number: u32| {
-            let lease = number.checked_rem(leases).map_or(0, |it| i64::from(it) + 1);
-            TxnOp::put(shape.key(number), values.next(), Some(PutOptions::new().with_lease(lease)))
-        };
-        let (mut client, puts) =
-            (client.clone(), (first..keys.min(first + BATCH)).map(put).collect::<Vec<_>>());
-        async move { client.txn(Txn::new().and_then(puts)).await.map(drop) }
-    };
-    // The planted log needs each key's creation revision.
-    let writers = if shape.revisions > 0 { 1 } else { 8 };
-    let batches = stream::iter((0..keys).step_by(BATCH.try_into()?));
-    Ok(batches.map(write).buffer_unordered(writers).try_collect().await?)
 }
