@@ -3,7 +3,7 @@
 
 mod fill;
 mod jobs;
-pub(super) mod log;
+mod log;
 mod plugin;
 mod shape;
 mod site;
@@ -172,7 +172,7 @@ async fn measure(
 
 /// All columns but the first time are for the tenfold size.
 fn row(axis: &Axis, job: Job, mut shape: Shape, usual: &Measured, large: &Measured) -> String {
-    let ((comparator, goal), Cost { seconds, processor, peak_mib, temporary_mib }) =
+    let ((comparator, goal), Cost { seconds, cpu_seconds, peak_mib, temporary_mib }) =
         (job.goal(&shape), large.cost);
     let (growth, ratio) = (seconds / usual.cost.seconds, seconds / large.comparator_seconds);
     let missed = [
@@ -185,7 +185,7 @@ fn row(axis: &Axis, job: Job, mut shape: Shape, usual: &Measured, large: &Measur
         format!("{:.2}", usual.cost.seconds),
         format!("{seconds:.2}"),
         format!("{growth:.1}"),
-        format!("{processor:.1}"),
+        format!("{cpu_seconds:.1}"),
         format!("{peak_mib:.0}"),
         format!("{temporary_mib:.0}"),
         large.requests.map_or_default(|count| count.to_string()),

@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_millis(20);
 pub(super) struct Cost {
     pub(super) seconds: f64,
     /// Processor time in seconds.
-    pub(super) processor: f64,
+    pub(super) cpu_seconds: f64,
     /// The peak of resident memory in MiB, with that of its child processes.
     pub(super) peak_mib: f64,
     /// The peak of its files in `TMPDIR`, if the command sets that.
@@ -30,7 +30,12 @@ pub(super) struct Cost {
 impl Cost {
     /// For a process that keeps running.
     pub(super) fn of_wait(time: Duration, peak_mib: f64) -> Self {
-        Self { seconds: time.as_secs_f64(), processor: f64::NAN, peak_mib, temporary_mib: f64::NAN }
+        Self {
+            seconds: time.as_secs_f64(),
+            cpu_seconds: f64::NAN,
+            peak_mib,
+            temporary_mib: f64::NAN,
+        }
     }
 }
 
@@ -68,8 +73,8 @@ pub(super) async fn measure(what: &mut Command) -> Result<Cost> {
         );
     }
     let seconds = start.elapsed().as_secs_f64();
-    let processor = cpu_seconds_of_exited_children()? - before;
-    Ok(Cost { seconds, processor, peak_mib, temporary_mib })
+    let cpu_seconds = cpu_seconds_of_exited_children()? - before;
+    Ok(Cost { seconds, cpu_seconds, peak_mib, temporary_mib })
 }
 
 /// The size of the files in a folder. Those without a name are found among the open files of the process.
@@ -137,6 +142,6 @@ mod tests {
         let child = busy.spawn().unwrap();
         let cost = measure(&mut shell).await.unwrap();
         drop(child);
-        assert!(cost.processor > 0.0 && cost.processor <= cost.seconds + 0.02, "{cost:?}");
+        assert!(cost.cpu_seconds > 0.0 && cost.cpu_seconds <= cost.seconds + 0.02, "{cost:?}");
     }
 }

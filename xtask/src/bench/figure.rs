@@ -41,12 +41,6 @@ impl Figure {
         Self { name, unit, goal, median: median(&values), least, most, values, baseline: None }
     }
 
-    /// The median of `values` as a multiple of the median of `baseline`.
-    pub(super) fn ratio(name: &'static str, goal: f64, values: &[f64], baseline: &[f64]) -> Self {
-        let baseline = median(baseline);
-        Self::new(name, "×", Some(goal), values.iter().map(|value| value / baseline).collect())
-    }
-
     /// Adds a baseline.
     pub(super) fn beside(mut self, name: &'static str, values: Vec<f64>) -> Self {
         let median = median(&values);
@@ -96,10 +90,6 @@ impl fmt::Display for Figures {
         }
         Ok(())
     }
-}
-
-pub(super) fn kib(bytes: u64) -> f64 {
-    f64::from(u32::try_from(bytes).unwrap_or(u32::MAX)) / 1024.0
 }
 
 #[cfg(test)]

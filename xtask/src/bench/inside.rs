@@ -10,7 +10,7 @@ use super::figure::{Figure, Figures};
 use super::kubernetes::deploy_operator;
 use super::lifecycle::{self, Created, Healed};
 use super::upgrade::{self, Upgraded};
-use super::{baseline, changes, idle_cost, moving, tls_start};
+use super::{baseline, moving};
 use crate::cluster::{Namespace, Operator, manifests};
 use crate::interrupt::unless_interrupted;
 
@@ -19,14 +19,8 @@ use crate::interrupt::unless_interrupted;
 pub(super) enum Part {
     /// Clusters are created, healed and upgraded
     Lifecycle,
-    /// A cluster starts with and without TLS
-    Tls,
-    /// A running cluster gets volumes, another storage class and TLS
-    Changes,
     /// A running etcd is joined and copied; a cluster hibernates and is deleted
     Moving,
-    /// What the operator costs while nothing changes
-    Idle,
 }
 
 #[derive(Default)]
@@ -43,7 +37,7 @@ struct Timings {
 pub(super) async fn run(runs: u8, only: Option<Part>, json: bool) -> Result<()> {
     let progress = Progress::new();
     let (client, operator, was_there) = deploy_operator(&progress).await?;
-    let measured = unless_interrupted(measure(&client, &operator, runs, only, &progress)).await;
+    let measured = unless_interrupted(measure(&client, runs, only, &progress)).await;
     let removed = remove(&client, runs, (!was_there).then_some(&operator)).await;
     let (figures, rest) = measured?;
     if json {
@@ -58,8 +52,7 @@ pub(super) async fn run(runs: u8, only: Option<Part>, json: bool) -> Result<()> 
 async fn remove(client: &Client, runs: u8, operator: Option<&Operator>) -> Result<()> {
     let of_runs = lifecycle::namespaces(runs).chain(upgrade::namespaces(runs));
     let of_runs = of_runs.chain(baseline::namespaces(runs)).chain(moving::namespaces(runs));
-    let of_runs = of_runs.chain(tls_start::namespaces(runs)).chain(changes::namespaces(runs));
-    for namespace in of_runs.chain([idle_cost::NAMESPACE.to_owned()]) {
+    for namespace in of_runs {
         Namespace::existing(client, &namespace).delete().await?;
     }
     match operator {
@@ -70,14 +63,13 @@ async fn remove(client: &Client, runs: u8, operator: Option<&Operator>) -> Resul
 
 async fn measure(
     client: &Client,
-    operator: &Operator,
     runs: u8,
     only: Option<Part>,
     progress: &Progress,
 ) -> Result<(Figures, Result<()>)> {
     let is_wanted = |part| only.is_none_or(|only| only == part);
     let mut figures = Vec::new();
-    if runs > 0 && is_wanted(Part::Lifecycle) {
+    if is_wanted(Part::Lifecycle) {
         let mut timings = Timings::default();
         for run in 1..=runs {
             progress.say(&format!("        run {run} of {runs}"));
@@ -87,17 +79,8 @@ async fn measure(
     }
     // The figures so far are printed also if this fails.
     let rest = async {
-        if runs > 0 && is_wanted(Part::Tls) {
-            figures.extend(Box::pin(tls_start::measure(client, runs, progress)).await?);
-        }
-        if runs > 0 && is_wanted(Part::Changes) {
-            figures.extend(Box::pin(changes::measure(client, runs, progress)).await?);
-        }
-        if runs > 0 && is_wanted(Part::Moving) {
+        if is_wanted(Part::Moving) {
             figures.extend(moving::measure(client, runs, progress).await?);
-        }
-        if is_wanted(Part::Idle) {
-            figures.extend(idle_cost::measure(client, operator, progress).await?);
         }
         Ok(())
     };

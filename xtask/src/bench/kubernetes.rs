@@ -29,11 +29,6 @@ pub(super) async fn on_the_local_kubernetes(
     } else {
         images::make(Profile::Release).await?;
     }
-    with_packed_images(args, progress).await
-}
-
-/// The same with the images that were packed last.
-pub(super) async fn with_packed_images(args: Vec<String>, progress: &Progress) -> Result<()> {
     let was_up = LocalKube::attach().ok();
     let measured = run_inside(args, was_up.as_ref(), progress).await;
     if was_up.is_none() {

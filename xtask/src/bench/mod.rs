@@ -3,16 +3,13 @@
 //!
 //! Clusters are measured inside the local Kubernetes, beside a baseline from the same run.
 
-mod age;
 mod baseline;
 mod by_hand;
-mod changes;
 mod commands;
 mod cost;
 mod data;
 mod figure;
 mod fleet;
-mod idle_cost;
 mod inside;
 mod kubernetes;
 mod lifecycle;
@@ -21,16 +18,13 @@ mod log;
 mod members;
 mod moving;
 mod node_loss;
-mod operator;
 mod programs;
 mod protection;
-mod rebuild;
 mod restore;
 mod shared_memory;
 mod smallest;
 mod standalone;
 mod status;
-mod tls_start;
 mod upgrade;
 
 use std::process::ExitCode;
@@ -43,29 +37,25 @@ use kubernetes::on_the_local_kubernetes;
 
 #[derive(Subcommand)]
 pub(crate) enum Bench {
-    /// How fast clusters start and heal, and what the operator costs
+    /// How fast clusters start, heal and move
     Operator(Options),
     /// Every command on many shapes of data, each at two sizes, beside the usual tools
     Commands(commands::Options),
     /// How soon changes are stored, and what the change log costs etcd's writers
     Log(log::Options),
-    /// How soon the change log catches up after an outage of a distant store, beside the previous release
+    /// How soon the change log catches up after an outage of a distant store
     Outage(log::outage::Options),
     /// How soon `serve --standalone` protects an etcd, also after a restore, and its memory, beside `follow`
     Standalone(standalone::Options),
-    /// The objects, requests, memory and start of `serve --standalone` after a year, beside those after a month
-    Age(age::Options),
     /// How long a cluster does not serve during a recovery, or a restore in place
     Restore(restore::Options),
-    /// What `export` costs, and how soon it brings back a cluster that was lost with its namespace
-    Rebuild(rebuild::Options),
     /// What encryption costs, `copy` beside rclone, and a sidecar with keys, a copy and a drill
     Protection(protection::Options),
     /// What one operator needs for many clusters, which are simulated, and how soon it acts on a loss
     Fleet(fleet::Options),
     /// How long `kubectl etcd status -A` takes for many Clusters, beside `kubectl get`
     Status(status::Options),
-    /// How long the change log stops when the sidecar's node dies, beside the previous release
+    /// How long the change log stops when the sidecar's node dies
     NodeLoss(node_loss::Options),
     /// Every benchmark at its smallest size, to see that it still runs
     Smallest(smallest::Options),
@@ -73,9 +63,8 @@ pub(crate) enum Bench {
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// How often each timing is taken; the median is printed. 0: only what the operator costs while nothing
-    /// changes
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(0..=20))]
+    /// How often each timing is taken; the median is printed
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=20))]
     runs: u8,
     /// Only this part
     #[arg(long, ignore_case = true)]
@@ -102,9 +91,7 @@ impl Bench {
             Self::Outage(options) => Box::pin(log::outage::run(&options)).await?,
             Self::Log(options) => Box::pin(log::run(&options)).await?,
             Self::Standalone(options) => Box::pin(standalone::run(&options)).await?,
-            Self::Age(options) => Box::pin(age::run(&options)).await?,
             Self::Restore(options) => Box::pin(restore::run(&options)).await?,
-            Self::Rebuild(options) => Box::pin(rebuild::run(&options)).await?,
             Self::Protection(options) => Box::pin(protection::run(&options)).await?,
             Self::Fleet(options) => Box::pin(fleet::run(&options)).await?,
             Self::Status(options) => Box::pin(status::run(&options)).await?,
@@ -120,7 +107,6 @@ impl Bench {
             Self::Commands(_)
                 | Self::Log(_)
                 | Self::Standalone(_)
-                | Self::Age(_)
                 | Self::Fleet(_)
                 | Self::Smallest(_)
         )

@@ -1,24 +1,20 @@
 //! `cargo xtask bench node-loss`: how long the change log stops when the node with a member, the sidecar and the leading
-//! operator dies. The previous release is a debug build, so by default today's is one too.
+//! operator dies.
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use ::tests::localkube::node::FAULTY;
 use ::tests::localkube::{Node, workspace};
-use ::tests::previous_release::{COMMIT, folder};
 use ::tests::progress::Progress;
 use ::tests::scenario::exposed::Exposed;
 use ::tests::scenario::namespaced_operator::Images;
 use ::tests::scenario::{Sandbox, TIMEOUT, is_node_ready, node_of, wait_for_node, within};
 use anyhow::{Context, Result};
-use serde_json::{Value, json};
 
 use super::figure::{Figure, Figures};
-use super::kubernetes::{on_the_local_kubernetes, with_packed_images};
-use crate::images::{self, Profile};
+use super::kubernetes::on_the_local_kubernetes;
+use crate::images;
 use crate::interrupt::unless_interrupted;
-use crate::previous_release;
 
 const POLL: Duration = Duration::from_millis(250);
 /// The default of `changeLog.maxLoss`.
@@ -28,13 +24,10 @@ const LIMIT: Duration = Duration::from_mins(10);
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// How often today's build is measured; the median is printed
+    /// How often it is measured; the median is printed
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=20))]
     runs: u8,
-    /// Leave out the previous release, which is otherwise measured once
-    #[arg(long)]
-    without_previous: bool,
-    /// Measure the release programs that were built last, and build none
+    /// Measure the programs that were built last, and build none
     #[arg(long)]
     as_built: bool,
     /// The part that runs inside the local Kubernetes
@@ -53,53 +46,30 @@ pub(super) async fn run(options: &Options) -> Result<()> {
     if options.inside {
         return Box::pin(print_figures(options)).await;
     }
-    let progress = Progress::new();
-    let mut args =
+    let args =
         vec!["node-loss".to_owned(), "--inside".to_owned(), format!("--runs={}", options.runs)];
-    if options.without_previous {
-        args.push("--without-previous".to_owned());
-    } else {
-        previous_release::build(&progress).await?;
-        images::pack(&folder()?, COMMIT, &progress).await?;
-    }
-    if options.as_built {
-        return on_the_local_kubernetes(args, true, &progress).await;
-    }
-    images::make(Profile::Dev).await?;
-    with_packed_images(args, &progress).await
+    on_the_local_kubernetes(args, options.as_built, &Progress::new()).await
 }
 
 async fn print_figures(options: &Options) -> Result<()> {
-    let (mut today, mut previous) = (Gaps::default(), Gaps::default());
+    let mut gaps = Gaps::default();
     for _ in 0..options.runs {
-        Box::pin(measure(&workspace(), images::TAG, &mut today)).await?;
+        Box::pin(measure(&mut gaps)).await?;
     }
-    let mut marked = Figure::new(
-        "log is current, from the node's being unreachable",
-        "s",
-        Some(20.0),
-        today.since_unreachable,
-    );
-    let mut whole =
-        Figure::new("log is current, from the node's death", "s", None, today.since_death);
-    if !options.without_previous {
-        Box::pin(measure(&folder()?, COMMIT, &mut previous)).await?;
-        marked = marked.beside(COMMIT, previous.since_unreachable);
-        whole = whole.beside(COMMIT, previous.since_death);
-    }
-    println!("{}", Figures { runs: options.runs, figures: vec![marked, whole] });
+    let marked = "log is current, from the node's being unreachable";
+    let figures = vec![
+        Figure::new(marked, "s", Some(20.0), gaps.since_unreachable),
+        Figure::new("log is current, from the node's death", "s", None, gaps.since_death),
+    ];
+    println!("{}", Figures { runs: options.runs, figures });
     Ok(())
 }
 
-async fn measure(release: &Path, tag: &str, gaps: &mut Gaps) -> Result<()> {
+async fn measure(gaps: &mut Gaps) -> Result<()> {
     let node: Node = FAULTY.parse()?;
-    // The previous release has no default for these.
-    let claim = json!({"spec": {"resources": {"requests": {"storage": "10Gi"}}}});
-    let fields =
-        json!({"storage": {"volumeClaimTemplate": claim}, "backup": {"storageType": "S3"}});
-    let edit = |spec: &mut Value| ::tests::scenario::production::merge(spec, &fields);
     Sandbox::run("bench-node-loss", async |sandbox| {
-        let site = Box::pin(Exposed::start(sandbox, release, &Images::tagged(tag), edit)).await?;
+        let images = Images::tagged(images::TAG);
+        let site = Box::pin(Exposed::start(sandbox, &workspace(), &images, |_| {})).await?;
         let writer = site.cluster.writer();
         writer.wait_for_puts(100).await?;
         Box::pin(site.log_catches_up(TIMEOUT)).await?;

@@ -257,13 +257,13 @@ fn figures(all: &[Pairs]) -> Vec<Figure> {
         percent("an encrypted backup by a plain one: time", Some(110.0), &|it| {
             it.backup.map(|it| it.seconds)
         }),
-        percent("CPU time", Some(110.0), &|it| it.backup.map(|it| it.processor)),
+        percent("CPU time", Some(110.0), &|it| it.backup.map(|it| it.cpu_seconds)),
         percent("peak memory", None, &|it| it.backup.map(|it| it.peak_mib)),
         percent("stored bytes", Some(100.1), &|it| it.stored),
         percent("an encrypted restore by a plain one: time", Some(110.0), &|it| {
             it.restore.map(|it| it.seconds)
         }),
-        percent("CPU time", Some(110.0), &|it| it.restore.map(|it| it.processor)),
+        percent("CPU time", Some(110.0), &|it| it.restore.map(|it| it.cpu_seconds)),
         percent("copy by rclone copy and check --download", Some(120.0), &|it| it.copy),
         Figure::new("copy", "s", None, each(&|it| it.copy[0]))
             .beside("rclone", each(&|it| it.copy[1])),

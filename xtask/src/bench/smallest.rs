@@ -12,24 +12,19 @@ use crate::images;
 /// The first benchmark also compiles etcd and installs Kubernetes.
 const LIMIT: Duration = Duration::from_hours(1);
 
-/// A test checks that no benchmark is missing. `operator --only=idle` has no small size: it waits for the API server
-/// to renew watches three times.
+/// A test checks that no benchmark is missing.
 const LINES: &[&str] = &[
     "commands --runs=1 --percent=5",
     "log --runs=1 --megabytes=5 --revisions=10000",
-    "outage --seconds=5 --without-previous",
+    "outage --seconds=5",
     "standalone --runs=1 --megabytes=10 --seconds=6",
-    "age --runs=1 --seconds=1 --full-days=2",
     "protection --runs=1 --megabytes=10 --minutes=1 --seconds=3",
     "fleet --clusters=10 --minutes=1",
     "status --clusters=10",
     "restore --runs=1 --lost-megabytes=1",
-    "rebuild --runs=1 --megabytes=1 --backups=10",
-    "node-loss --runs=1 --without-previous",
+    "node-loss --runs=1",
     "operator --runs=1 --only=lifecycle",
     "operator --runs=1 --only=moving",
-    "operator --runs=1 --only=tls",
-    "operator --runs=1 --only=changes",
 ];
 
 #[derive(clap::Args)]

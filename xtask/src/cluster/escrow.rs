@@ -1,6 +1,6 @@
 //! What a user keeps outside Kubernetes: the escrow key, and the command that `kubectl etcd status` prints.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use ::tests::command::command;
@@ -34,10 +34,6 @@ impl Escrow {
         let text = format!("{}\n", key.to_string().expose_secret());
         std::fs::write(folder.path().join(FILE), text).context("writing the escrow key")?;
         Ok(Self { folder, public: key.to_public().to_string() })
-    }
-
-    pub(crate) fn file(&self) -> PathBuf {
-        self.folder.path().join(FILE)
     }
 
     /// The value of `spec.backup.encryption`.

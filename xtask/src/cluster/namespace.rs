@@ -69,13 +69,8 @@ impl Namespace {
         Api::namespaced(self.client.clone(), &self.name)
     }
 
-    /// Creates a cluster of this size, or resizes it.
-    pub(crate) async fn apply(&self, cluster: &str, size: i32) -> Result<()> {
-        self.apply_spec(cluster, &json!({"size": size})).await
-    }
-
-    /// As [`Namespace::apply`], with any spec. Fields of an earlier call that this spec does not have are
-    /// removed. The cluster has TLS, volumes and a change log only if the spec names them.
+    /// Creates or changes a cluster. Fields of an earlier call that this spec does not have are removed. The cluster has
+    /// TLS, volumes and a change log only if the spec names them.
     pub(crate) async fn apply_spec(&self, cluster: &str, spec: &Value) -> Result<()> {
         self.apply_as_written(cluster, &::tests::opt_out::where_omitted(spec)).await
     }

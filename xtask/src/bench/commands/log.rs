@@ -68,11 +68,7 @@ pub(super) async fn write(store: &dyn Store, backup: &Manifest, shape: &Shape) -
 }
 
 /// A `mvccpb.KeyValue`.
-pub(in crate::bench) fn put_row(
-    key: &[u8],
-    value: &[u8],
-    [created, modified, version]: [u64; 3],
-) -> Result<Row> {
+fn put_row(key: &[u8], value: &[u8], [created, modified, version]: [u64; 3]) -> Result<Row> {
     let mut row = Vec::with_capacity(value.len() + 100);
     put_bytes(&mut row, 0x0a, key)?;
     for (tag, number) in [(0x10, created), (0x18, modified), (0x20, version)] {

@@ -14,7 +14,6 @@ use testbed::member::{Place, Process};
 use testbed::programs::Version;
 use tokio::process::{Child, Command};
 
-use crate::bench::operator::value;
 use crate::bench::programs::SIMULATOR;
 use crate::images::{self, Profile};
 
@@ -108,4 +107,10 @@ pub(super) fn with_server(server: &ApiServer, program: PathBuf) -> Command {
     shell.args(["-c", r#"ulimit -n "$(ulimit -Hn)" && exec "$0" "$@""#]).arg(program);
     shell.env("KUBECONFIG", server.kubeconfig());
     shell
+}
+
+/// The value of a metric without labels.
+fn value(text: &str, name: &str) -> Option<f64> {
+    let mut lines = text.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    lines.next()?.parse().ok()
 }

@@ -1,6 +1,6 @@
 //! Puts values of 1 kB at a given rate.
 //!
-//! xtask is not optimised, and its gRPC client would take the processors from etcd long before 5,000 puts a second. So
+//! xtask is not optimised, and its gRPC client would take the CPUs from etcd long before 5,000 puts a second. So
 //! this module writes the two HTTP/2 frames of a put itself (RFC 9113), many on one connection.
 
 use std::collections::BTreeMap;

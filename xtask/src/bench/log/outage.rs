@@ -1,11 +1,10 @@
 //! `cargo xtask bench outage`: the change log in a distant bucket without conditional writes, before and after an outage.
 //! Each kind of outage has its own sidecar and proxy, and all run at the same time.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use ::tests::command::command;
-use ::tests::previous_release::{COMMIT, folder};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result};
 use testbed::{cluster::Cluster, programs::Version, s3};
@@ -17,10 +16,10 @@ use super::load::{Load, Put, p99};
 use crate::bench::figure::{Figure, Figures};
 use crate::bench::link::{Failure, Link};
 use crate::bench::programs::Programs;
-use crate::{previous_release, servers};
+use crate::servers;
 
 const BUCKET: &str = "bench";
-/// Puts a second. Every piece has changes at this rate, and debug builds keep up with it.
+/// Puts a second. Every piece has changes at this rate.
 const RATE: u32 = 20;
 const DELAY: Duration = Duration::from_millis(150);
 const MAX_LOSS: Duration = Duration::from_secs(2);
@@ -39,12 +38,6 @@ pub(crate) struct Options {
     /// How long the outage lasts
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u8).range(1..=120))]
     seconds: u8,
-    /// Measure this etcd-backup-sidecar, such as a debug build, and build none
-    #[arg(long, value_name = "BINARY")]
-    binary: Option<PathBuf>,
-    /// Do not measure the previous release, which is a debug build
-    #[arg(long)]
-    without_previous: bool,
     /// Measure the programs that were built last, and build none
     #[arg(long)]
     as_built: bool,
@@ -65,14 +58,9 @@ struct Measured {
 
 pub(in crate::bench) async fn run(options: &Options) -> Result<()> {
     let progress = Progress::new();
-    let programs = Programs::get(options.as_built || options.binary.is_some(), &progress).await?;
-    let mut binaries = vec![options.binary.clone().unwrap_or_else(|| programs.sidecar.clone())];
-    if !options.without_previous {
-        previous_release::build(&progress).await?;
-        binaries.push(folder()?.join("etcd-backup-sidecar"));
-    }
+    let programs = Programs::get(options.as_built, &progress).await?;
     let outage = Duration::from_secs(options.seconds.into());
-    let work = Box::pin(measure(&programs, &binaries, outage));
+    let work = Box::pin(measure(&programs, outage));
     let all = progress.step("write through an outage", BEFORE + outage + AFTER * 2, work).await?;
     let figures = Figures { runs: 1, figures: figures(&all) };
     if options.json {
@@ -83,12 +71,8 @@ pub(in crate::bench) async fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Returns the results of each binary for each of [`FAILURES`].
-async fn measure(
-    programs: &Programs,
-    binaries: &[PathBuf],
-    outage: Duration,
-) -> Result<Vec<Measured>> {
+/// Returns the result for each of [`FAILURES`].
+async fn measure(programs: &Programs, outage: Duration) -> Result<Vec<Measured>> {
     let starting = Box::pin(async {
         let s3 = s3::Server::start().await;
         s3.create_bucket(BUCKET).await;
@@ -98,15 +82,13 @@ async fn measure(
     let url = &etcd.members.first().context("no member")?.place.client_url;
     let queues = tempfile::tempdir()?;
     let (mut links, mut starting) = (Vec::new(), Vec::new());
-    for binary in binaries {
-        for (failure, _) in FAILURES {
-            let link = Link::start(&s3.endpoint(), DELAY, failure).await?;
-            let mut follow = follow_through(&link, binary, links.len());
-            follow.envs(s3.environment()).envs(programs.environment.clone());
-            follow.env("ETCDCTL_ENDPOINTS", url).env("TMPDIR", queues.path());
-            starting.push(Follow::start(follow));
-            links.push(link);
-        }
+    for (failure, _) in FAILURES {
+        let link = Link::start(&s3.endpoint(), DELAY, failure).await?;
+        let mut follow = follow_through(&link, &programs.sidecar, links.len());
+        follow.envs(s3.environment()).envs(programs.environment.clone());
+        follow.env("ETCDCTL_ENDPOINTS", url).env("TMPDIR", queues.path());
+        starting.push(Follow::start(follow));
+        links.push(link);
     }
     let follows = futures::future::try_join_all(starting).await?;
 
@@ -158,11 +140,7 @@ fn measured(puts: &[Put], ages: Vec<Duration>, start: Instant, end: Instant) -> 
 fn figures(all: &[Measured]) -> Vec<Figure> {
     let figure = |name, goal: Duration, index: usize, value: fn(&Measured) -> f64| {
         let values = all.get(index).map(value).into_iter().collect();
-        let figure = Figure::new(name, "s", Some(goal.as_secs_f64()), values);
-        match all.get(FAILURES.len() + index) {
-            Some(previous) => figure.beside(COMMIT, vec![value(previous)]),
-            None => figure,
-        }
+        Figure::new(name, "s", Some(goal.as_secs_f64()), values)
     };
     let mut figures = vec![figure("acknowledged to stored, p99", MAX_LOSS, 0, |it| it.age)];
     for (index, (_, name)) in FAILURES.into_iter().enumerate() {
