@@ -159,7 +159,7 @@ async fn lacks_any(
             }
             for log::Row { deletes, value } in rows {
                 // `sub`, the row's number within its revision, is not compared. A row that is invalid counts as damage.
-                let row = build::Change { revision, sub: 0, deletes, value: value.into() };
+                let row = build::Change { revision, sub: 0, deletes, value };
                 let Some(record) = row.record() else { return Ok(false) };
                 writes.retain(|write| !write.matches(&record));
             }

@@ -73,7 +73,7 @@ pub(super) async fn replay(
                     revision: seen,
                     sub: 0,
                     deletes: change.deletes,
-                    value: change.stored.into(),
+                    value: change.stored,
                 };
                 visit(row.record().context("etcd has sent a change that cannot be read")?)?;
             }

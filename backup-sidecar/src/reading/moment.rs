@@ -141,10 +141,22 @@ impl Opened {
         keep_revisions: bool,
         leased: Leased,
     ) -> anyhow::Result<DatabaseFile> {
+        self.write(
+            plan,
+            Destination { leased, ..Destination::new(folder, keep_revisions, &|_, _| {}) },
+        )
+        .await
+    }
+
+    /// Shows the progress itself.
+    async fn write(
+        &self,
+        plan: &mut RestorePlan,
+        to: Destination<'_>,
+    ) -> anyhow::Result<DatabaseFile> {
         let bar = Bar::new(&format!("reading revision {}", plan.revision), self.is_quiet);
         let on_progress = |done, total| bar.bytes(done, total);
-        let mut to = Destination::new(folder, keep_revisions, &on_progress);
-        to.leased = leased;
+        let to = Destination { on_progress: &on_progress, ..to };
         match self.reader.write_database(plan, &to).await {
             Ok(written) => Ok(written),
             Err(error @ archive_reader::Error::Log { .. }) if !plan.target.or_earlier => {
@@ -158,7 +170,9 @@ impl Opened {
     pub(crate) async fn keyspace(&self, plan: &mut RestorePlan) -> anyhow::Result<Keyspace> {
         let folder = temporary_folder()?;
         // All revisions stay, because they show when keys were deleted.
-        Ok(Keyspace::open(&self.database(plan, folder.path(), true, Leased::Keep).await?)?)
+        let all = Destination::new(folder.path(), true, &|_, _| {});
+        let to = Destination { append_up_to: Some(u64::MAX), ..all };
+        Ok(Keyspace::open(&self.write(plan, to).await?)?)
     }
 }
 

@@ -66,7 +66,7 @@ fn change(revision: u64) -> Change {
     }
     value.extend([0x2a, 0xe8, 0x07]);
     value.extend([revision.to_le_bytes(); 125].as_flattened());
-    Change { revision, sub: 0, deletes: false, value }
+    Change { revision, sub: 0, deletes: false, value: value.into() }
 }
 
 fn varint(into: &mut Vec<u8>, mut number: u64) {

@@ -92,20 +92,23 @@ impl<'a> KeyValue<'a> {
         }
         Some(found)
     }
+
+    pub(crate) fn to_record(self, revision: Revision, is_deletion: bool) -> Record {
+        Record {
+            key: self.key.to_vec(),
+            value: self.value.to_vec(),
+            create_revision: self.create_revision,
+            mod_revision: revision.main,
+            sub_revision: revision.sub,
+            version: self.version,
+            lease: self.lease,
+            is_deletion,
+        }
+    }
 }
 
 /// Reads a whole record.
 pub(crate) fn record(key: &[u8], value: &[u8]) -> Option<Record> {
     let (revision, is_deletion) = Revision::of(key)?;
-    let found = KeyValue::of(revision.main, value)?;
-    Some(Record {
-        key: found.key.to_vec(),
-        value: found.value.to_vec(),
-        create_revision: found.create_revision,
-        mod_revision: revision.main,
-        sub_revision: revision.sub,
-        version: found.version,
-        lease: found.lease,
-        is_deletion,
-    })
+    Some(KeyValue::of(revision.main, value)?.to_record(revision, is_deletion))
 }

@@ -134,7 +134,7 @@ impl LastWrites {
     fn apply_change(&mut self, Change { revision, rows, .. }: Change) {
         for Row { deletes, value } in rows {
             // `sub`, the row's number within its revision, is not compared.
-            match (build::Change { revision, sub: 0, deletes, value: value.into() }).record() {
+            match (build::Change { revision, sub: 0, deletes, value }).record() {
                 Some(record) => self.keys.apply(record),
                 // An invalid row may have changed any key. Forgetting keys only weakens the check.
                 None => self.keys = Keys::default(),

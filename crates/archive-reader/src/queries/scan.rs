@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZero;
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::mpsc;
 use std::thread;
 
 use archive::formats::layout::ArchivePath;
@@ -160,25 +161,30 @@ impl Scan {
         // One more than there are cores, so that none is idle while the oldest piece is awaited.
         let threads = thread::available_parallelism().map_or(1, NonZero::get).min(MOST_CORES) + 1;
         let mut first = *self.wanted.start();
-        let mut shares = self.steps.iter().map(|&step| {
+        let share = |&step: &Step| {
             let revisions = first..=*self.wanted.end();
             first = first.max(step.piece.last.saturating_add(1));
             Share { step, revisions }
-        });
+        };
+        let shares: Vec<_> = self.steps.iter().map(share).collect();
         thread::scope(|scope| {
-            let mut running = VecDeque::new();
-            loop {
-                for share in shares.by_ref().take(threads - running.len()) {
-                    let own = share.clone();
-                    let started = thread::Builder::new()
-                        .spawn_scoped(scope, move || self.verify(&own, wanted))
-                        .map_err(|error| Error::Stopped(format!("cannot start a thread: {error}")));
-                    running.push_back((share, started?));
-                }
-                let Some((share, reading)) = running.pop_front() else { return Ok(()) };
-                let crashed = |_| Error::Stopped("reading the change log has crashed".to_owned());
-                take(share, reading.join().map_err(crashed)?)?;
+            // The threads take turns, so their results arrive in order. Each holds one piece's changes.
+            let mut results = Vec::new();
+            for turn in 0..threads.min(shares.len()) {
+                let (send, result) = mpsc::sync_channel(0);
+                let mut own = shares.iter().skip(turn).step_by(threads);
+                thread::Builder::new()
+                    .spawn_scoped(scope, move || {
+                        own.all(|share| send.send(self.verify(share, wanted)).is_ok())
+                    })
+                    .map_err(|error| Error::Stopped(format!("cannot start a thread: {error}")))?;
+                results.push(result);
             }
+            for (share, result) in shares.iter().zip(results.iter().cycle()) {
+                let crashed = |_| Error::Stopped("reading the change log has crashed".to_owned());
+                take(share.clone(), result.recv().map_err(crashed)?)?;
+            }
+            Ok(())
         })
     }
 
@@ -234,13 +240,13 @@ impl Scan {
                     if revisions.contains(&revision) =>
                 {
                     for log::Row { deletes, value } in rows {
-                        let value = value.into();
                         let row = snapshot::build::Change { revision, sub: 0, deletes, value };
-                        let record =
-                            row.record().ok_or_else(|| damaged(&"a row cannot be read"))?;
-                        if wanted.selection.contains(&record.key) {
-                            let value = if wanted.with_values { record.value } else { Vec::new() };
-                            on_record(Record { mod_revision: revision, value, ..record })?;
+                        let unreadable = || damaged(&"a row cannot be read");
+                        let record = row.record_without_value().ok_or_else(unreadable)?;
+                        match (wanted.selection.contains(&record.key), wanted.with_values) {
+                            (true, true) => on_record(row.record().ok_or_else(unreadable)?)?,
+                            (true, false) => on_record(record)?,
+                            (false, _) => {}
                         }
                     }
                 }

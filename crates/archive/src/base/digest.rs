@@ -4,7 +4,6 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 use snapshot::Hasher;
 
 /// A SHA-256.
@@ -29,12 +28,6 @@ impl Digest {
 impl From<[u8; 32]> for Digest {
     fn from(bytes: [u8; 32]) -> Self {
         Self(bytes)
-    }
-}
-
-impl From<Sha256> for Digest {
-    fn from(digest: Sha256) -> Self {
-        Self(digest.finalize().into())
     }
 }
 

@@ -39,7 +39,9 @@ mod workers;
 
 pub use compressor::Compressor;
 pub use decoder::{CHUNK, Decoder};
+pub(crate) use inflation::Threads;
 pub use packer::BLOCK;
+pub(crate) use unpacker::Buffers;
 pub use unpacker::Unpacker;
 
 #[cfg(test)]

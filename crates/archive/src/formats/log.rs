@@ -66,7 +66,6 @@ pub(crate) use piece::{not_authentic, read_again};
 pub use reader::{Opened, Reader};
 pub(crate) use run::{MAX_INFO_SIZE, OTHER_HISTORY};
 pub use run::{Place, RunInfo};
-pub(crate) use source::Threads;
 pub use stored::{read_piece, write_piece};
 pub use users::UsersChanged;
 pub use writer::{Piece, Writer, compress};

@@ -1,12 +1,14 @@
 //! Downloads pieces of a change log into a folder, and converts their entries to database rows.
 
 use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use snapshot::build::{self, LogError};
-use tokio::io::AsyncWriteExt;
+use tokio::task::spawn_blocking;
 
 use super::{
     prefetch::{Entries, Outbox, Stop, prefetch},
@@ -17,7 +19,8 @@ use crate::{
     error::{Error, Result},
     formats::{
         cluster::EtcdId,
-        log::{self, Entry, Opened, PieceReader, Position, Reader, Step, Threads},
+        gzip::{Buffers, Threads},
+        log::{self, Entry, Opened, PieceReader, Position, Reader, Step},
     },
     listing::log::source::Source,
 };
@@ -25,6 +28,8 @@ use crate::{
 /// There may be hundreds of small pieces before a merge. A sidecar serves eight streams at a time, shared by all
 /// clients.
 const CONCURRENT_READS: usize = 4;
+/// Bytes that are collected before a thread is woken to write them.
+const WRITE_SIZE: usize = 256 << 10;
 
 /// The pieces that follow a backup, as files. The caller removes the folder.
 #[derive(Clone, Debug, Default)]
@@ -35,6 +40,8 @@ pub struct Pieces {
     refused: Vec<(Step, String)>,
     etcd_cluster: Option<EtcdId>,
     joint: Option<Position>,
+    stored_size: u64,
+    buffers: Buffers,
 }
 
 impl Pieces {
@@ -48,15 +55,26 @@ impl Pieces {
         let one = |step: Step| async move {
             let path = path(folder, &step);
             match retry(|| fetch(source, &step, &path)).await {
-                Err(Error::Damaged { problem, .. }) => Ok(Some((step, problem.to_string()))),
-                fetched => fetched.map(|()| None),
+                Err(Error::Damaged { problem, .. }) => Ok((0, Some((step, problem.to_string())))),
+                fetched => fetched.map(|size| (size, None)),
             }
         };
         let all: Vec<_> = steps.iter().copied().map(one).collect();
         let all: Vec<_> =
             stream::iter(all).buffer_unordered(CONCURRENT_READS).try_collect().await?;
-        let (folder, refused) = (folder.to_owned(), all.into_iter().flatten().collect());
-        Ok(Self { folder, steps, refused, etcd_cluster: Some(etcd_cluster), joint: None })
+        Ok(Self {
+            folder: folder.to_owned(),
+            steps,
+            stored_size: all.iter().map(|(size, _)| size).sum(),
+            refused: all.into_iter().filter_map(|(_, refused)| refused).collect(),
+            etcd_cluster: Some(etcd_cluster),
+            ..Self::default()
+        })
+    }
+
+    /// The bytes of all pieces, compressed.
+    pub fn stored_size(&self) -> u64 {
+        self.stored_size
     }
 
     /// Requires the pieces to pass through [`Choice::joint`](crate::choosing::timeline::Choice::joint). Otherwise a rebuild
@@ -97,7 +115,7 @@ impl Pieces {
     /// Opens one of the pieces.
     pub fn open(&self, step: &Step) -> log::Result<PieceReader<File>> {
         let Opened { run, name, bytes } = self.file(step)?;
-        PieceReader::open(run, name, bytes)
+        PieceReader::open_on(Threads::One, self.buffers.clone(), run, name, bytes)
     }
 
     fn file(&self, step: &Step) -> log::Result<Opened<File>> {
@@ -167,7 +185,8 @@ impl Pieces {
                 break;
             }
             let Opened { run, name, bytes } = self.file(step)?;
-            for entry in log::read_again(threads, format!("{run}/{name}"), bytes) {
+            let what = format!("{run}/{name}");
+            for entry in log::read_again(threads, self.buffers.clone(), what, bytes) {
                 match entry? {
                     Entry::Change(change) if !wanted.contains(&change.revision) => {}
                     entry => rows.send(entry, outbox)?,
@@ -183,21 +202,39 @@ fn path(folder: &Path, step: &Step) -> PathBuf {
     folder.join(format!("{}-{}", step.run, step.piece))
 }
 
-fn failed(path: &Path, error: &std::io::Error) -> Error {
+fn failed(path: &Path, error: &io::Error) -> Error {
     Error::Disk { path: path.display().to_string(), kind: error.kind(), detail: error.to_string() }
 }
 
-async fn fetch(source: &dyn Source, step: &Step, path: &Path) -> Result<()> {
-    let failed = |error: std::io::Error| failed(path, &error);
+/// Returns the size of the piece.
+async fn fetch(source: &dyn Source, step: &Step, path: &Path) -> Result<u64> {
     let mut stream = source.piece(step).await?;
-    // A piece holds the values of Secrets.
-    let mut new = tokio::fs::File::options();
-    new.write(true).create(true).truncate(true).mode(0o600);
-    let mut file = new.open(path).await.map_err(failed)?;
-    while let Some(bytes) = stream.try_next().await? {
-        file.write_all(&bytes).await.map_err(failed)?;
+    let (mut file, mut total) = (None, 0);
+    loop {
+        let (mut chunks, mut size) = (Vec::new(), 0);
+        while size < WRITE_SIZE
+            && let Some(chunk) = stream.try_next().await?
+        {
+            size += chunk.len();
+            chunks.push(chunk);
+        }
+        let own_path = path.to_owned();
+        let writing = spawn_blocking(move || {
+            let mut file = file.map_or_else(|| create(&own_path), Ok)?;
+            chunks.iter().try_for_each(|chunk| file.write_all(chunk)).map(|()| file)
+        });
+        let written = writing.await.map_err(io::Error::other).flatten();
+        file = Some(written.map_err(|error| failed(path, &error))?);
+        total += u64::try_from(size).unwrap_or_default();
+        if size < WRITE_SIZE {
+            return Ok(total);
+        }
     }
-    file.flush().await.map_err(failed)
+}
+
+/// Only the owner may read it, because a piece holds the values of Secrets.
+fn create(path: &Path) -> io::Result<File> {
+    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
 /// Converts entries to database rows, which are numbered within their revision.
@@ -227,7 +264,7 @@ impl Rows {
                 revision: self.revision,
                 sub: self.sub,
                 deletes: row.deletes,
-                value: row.value.to_vec(),
+                value: row.value,
             }))?;
             self.sub += 1;
         }

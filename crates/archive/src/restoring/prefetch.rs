@@ -5,7 +5,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use snapshot::build::{Entry, LogError};
 use tokio::runtime::Handle;
 
-use crate::formats::log::{self, Threads};
+use crate::formats::{gzip::Threads, log};
 
 /// The bytes of values after which a batch is handed over. One batch waits, and each of the two threads has one.
 const BATCH: usize = 256 << 10;

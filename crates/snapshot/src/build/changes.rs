@@ -2,8 +2,10 @@
 
 use std::iter::Fuse;
 
+use bytes::Bytes;
+
 use super::error::{Error, LogError, Result};
-use crate::revision::{self, Record, Revision};
+use crate::revision::{self, KeyValue, Record, Revision};
 
 /// An entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,13 +31,19 @@ pub struct Change {
     /// Whether it deletes the key.
     pub deletes: bool,
     /// The exact row in etcd's database: a `mvccpb.KeyValue`, with only the key for a deletion.
-    pub value: Vec<u8>,
+    pub value: Bytes,
 }
 
 impl Change {
     /// The decoded row. `None` if the value is not a valid row.
     pub fn record(&self) -> Option<Record> {
         revision::record(&self.at().to_key(self.deletes), &self.value)
+    }
+
+    /// Like [`Self::record`], without copying the value.
+    pub fn record_without_value(&self) -> Option<Record> {
+        let found = KeyValue::of(self.revision, &self.value)?;
+        Some(KeyValue { value: &[], ..found }.to_record(self.at(), self.deletes))
     }
 
     pub(super) fn at(&self) -> Revision {

@@ -13,7 +13,7 @@ use crate::support::{
         Cut, branches_with_one_child, cut, cut_with_pages, hash, open, rebuilt, revisions, written,
     },
     checked, etcdutl_status,
-    history::History,
+    history::{History, flip_last_bit},
     live,
     writer::{Buckets, Random, Writer},
 };
@@ -79,7 +79,7 @@ proptest! {
         match kind {
             0 => drop(log.remove(at)),
             1 => log.insert(at, log[at].clone()),
-            2 => *log[at].value.last_mut().unwrap() ^= 1,
+            2 => flip_last_bit(&mut log[at]),
             _ => log.truncate(at),
         }
         let (bytes, appended) = append(&snapshot, &log, target, u64::MAX);
@@ -151,7 +151,8 @@ fn leases_of_the_log_join_those_of_the_snapshot() {
     // A new key with a lease: one of the snapshot, one that the log knows, and one that neither knows.
     let put = |revision: u8, lease: u8| Change {
         revision: revision.into(),
-        value: vec![0x0a, 1, revision, 0x10, revision, 0x18, revision, 0x20, 1, 0x30, lease, 1],
+        value: vec![0x0a, 1, revision, 0x10, revision, 0x18, revision, 0x20, 1, 0x30, lease, 1]
+            .into(),
         ..Change::default()
     };
     let log = || {

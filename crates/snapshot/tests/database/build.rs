@@ -9,7 +9,7 @@ use snapshot::{
 use crate::support::{
     cases::{Cut, branches_with_one_child, cut, hash, open, rebuilt, revisions, written},
     checked,
-    history::History,
+    history::{History, flip_last_bit},
     live,
     writer::{Buckets, Random, Writer},
 };
@@ -142,7 +142,7 @@ proptest! {
         prop_assume!(!both.is_empty());
         let row = &mut log[both[at.index(both.len())]];
         // Changes the last byte of the key or the value.
-        *row.value.last_mut().unwrap() ^= 1;
+        flip_last_bit(row);
         prop_assert!(rebuilt(&snapshot, &log, target, COMPACT).is_err());
     }
 }

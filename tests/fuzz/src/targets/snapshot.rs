@@ -127,7 +127,12 @@ fn changes(mut log: &[u8], first: u64) -> Vec<Change> {
     while let Some((&head @ 1.., rest)) = log.split_first()
         && let Some((value, rest)) = rest.split_at_checked(usize::from(head & 0x3f))
     {
-        changes.push(Change { revision, sub, deletes: head & 0x40 != 0, value: value.to_vec() });
+        changes.push(Change {
+            revision,
+            sub,
+            deletes: head & 0x40 != 0,
+            value: value.to_vec().into(),
+        });
         (revision, sub) = if head & 0x80 == 0 { (revision + 1, 0) } else { (revision, sub + 1) };
         log = rest;
     }

@@ -30,8 +30,8 @@ pub struct Destination<'a> {
     /// Whether the caller will sync the file. Then its space is allocated first, and it goes to the disk during the
     /// download.
     pub is_durable: bool,
-    /// If set, the log is appended to the snapshot, unless that makes it larger than this. That saves a copy, but the file
-    /// then lacks the trailing digest, without which etcdutl refuses it.
+    /// If set, the log is appended to the snapshot, unless that makes it larger than this or a rebuild is
+    /// faster. That saves a copy, but the file then lacks the trailing digest, without which etcdutl refuses it.
     pub append_up_to: Option<u64>,
     /// What happens to keys with leases.
     pub leased: Leased,

@@ -218,7 +218,7 @@ fn add_piece(holders: &mut Holders, pieces: &Pieces, step: &Step, after: u64) ->
             && revision > after
         {
             for log::Row { deletes, value } in rows {
-                let change = build::Change { revision, sub: 0, deletes, value: value.into() };
+                let change = build::Change { revision, sub: 0, deletes, value };
                 holders.add_later(&change.record()?);
             }
         }

@@ -69,13 +69,16 @@ fn cut(plan: &mut RestorePlan, error: Error) -> Result<()> {
 
 async fn build(plan: &RestorePlan, pieces: Pieces, to: &Destination<'_>) -> Result<Built> {
     let (backup, revision) = (plan.manifest.id, plan.revision);
+    // Most of a log that is larger than its backup is superseded, and a rebuild writes none of that.
+    let is_worth_appending = to.keep_revisions || pieces.stored_size() < plan.manifest.raw.size;
+    let is_later = revision > plan.manifest.revision;
     let work = Work {
         folder: to.folder.into(),
         size: plan.manifest.raw.size,
         pieces: pieces.clone(),
         revision,
         options: Options { keep_revisions: to.keep_revisions },
-        append_up_to: to.append_up_to.filter(|_| revision > plan.manifest.revision),
+        append_up_to: to.append_up_to.filter(|_| is_later && is_worth_appending),
         reads: Arc::default(),
     };
     let reads = work.reads.clone();

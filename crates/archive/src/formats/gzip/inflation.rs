@@ -23,35 +23,72 @@ pub(super) const LONGEST_RAW: usize = 4 << 20;
 static THREADS: LazyLock<usize> =
     LazyLock::new(|| available_parallelism().map_or(1, NonZeroUsize::get).min(MAX_THREADS));
 
-#[derive(Debug, Default)]
+/// A member with fewer raw bytes is decompressed in less time than it takes to wake a thread.
+const SMALL: usize = 128 << 10;
+
+type Decoded = Result<Bytes, &'static str>;
+
+/// Where members are decompressed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Threads {
+    /// On the calling thread.
+    One,
+    /// On tokio's blocking threads. The caller blocks on them, so it must not be an async task.
+    Several,
+}
+
+#[derive(Debug)]
 pub(super) struct Inflation {
-    in_flight: VecDeque<oneshot::Receiver<Result<Bytes, &'static str>>>,
+    in_flight: VecDeque<Job>,
+    threads: Threads,
     pool: Pool,
 }
 
+#[derive(Debug)]
+enum Job {
+    Done(Decoded),
+    Running(oneshot::Receiver<Decoded>),
+}
+
 impl Inflation {
+    pub(super) fn new(threads: Threads, pool: Pool) -> Self {
+        Self { in_flight: VecDeque::new(), threads, pool }
+    }
+
     /// Whether a member must be taken out before the next one can begin.
     pub(super) fn is_full(&self) -> bool {
-        // One more than there are threads, so that no thread waits for the next member.
-        self.in_flight.len() > *THREADS
+        match self.threads {
+            Threads::One => !self.in_flight.is_empty(),
+            // One more than there are threads, so that no thread waits for the next member.
+            Threads::Several => self.in_flight.len() > *THREADS,
+        }
     }
 
     pub(super) fn begin(&mut self, member: Bytes) {
+        let is_small = raw_length(&member).is_some_and(|length| length < SMALL);
         let pool = self.pool.clone();
-        let (send, decoded) = oneshot::channel();
-        self.in_flight.push_back(decoded);
-        drop(spawn_blocking(move || {
+        let work = move || {
             let mut raw = pool.take();
-            let decoded = decode(&member, &mut raw).map(|()| pool.lend(raw));
+            decode(&member, &mut raw).map(|()| pool.lend(raw))
+        };
+        self.in_flight.push_back(if is_small || matches!(self.threads, Threads::One) {
+            Job::Done(work())
+        } else {
+            let (send, decoded) = oneshot::channel();
             // The result is dropped if reading has failed.
-            drop(send.send(decoded));
-        }));
+            drop(spawn_blocking(move || drop(send.send(work()))));
+            Job::Running(decoded)
+        });
     }
 
     /// Waits for the raw bytes of the oldest member, or for its error. `None` if no member is left.
-    pub(super) fn next(&mut self) -> Option<Result<Bytes, &'static str>> {
-        let decoded = self.in_flight.pop_front()?.blocking_recv();
-        Some(decoded.unwrap_or(Err("decompression ended early")))
+    pub(super) fn next(&mut self) -> Option<Decoded> {
+        Some(match self.in_flight.pop_front()? {
+            Job::Done(decoded) => decoded,
+            Job::Running(decoded) => {
+                decoded.blocking_recv().unwrap_or(Err("decompression ended early"))
+            }
+        })
     }
 }
 

@@ -26,6 +26,10 @@ pub(super) struct Members {
 }
 
 impl Members {
+    pub(super) fn new(pool: Pool) -> Self {
+        Self { pool, ..Self::default() }
+    }
+
     pub(super) fn push(&mut self, bytes: &[u8]) {
         self.part.extend_from_slice(bytes);
     }

@@ -9,10 +9,10 @@ use bytes::Bytes;
 
 use super::{
     decoder::{Chunks, Decoder, broken},
-    inflation::{self, Inflation},
+    inflation::{self, Inflation, Threads},
     members::{Members, Piece},
 };
-use crate::error::Result;
+use crate::{base::pool::Pool, error::Result};
 
 /// Does the same as [`Decoder`], but decompresses members in parallel if their headers contain their lengths, as
 /// those of [`Compressor`](super::Compressor) do. It blocks its thread, so it must not run on the threads of async
@@ -22,6 +22,13 @@ pub struct Unpacker<S: FnMut(Bytes) -> Result<()>> {
     members: Members,
     inflation: Inflation,
     out: Out<S>,
+}
+
+/// Unpackers that share these reuse each other's memory, which matters for many short inputs.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Buffers {
+    compressed: Pool,
+    raw: Pool,
 }
 
 /// The source of the raw bytes: members with lengths, and from some point on other gzip data.
@@ -36,10 +43,21 @@ impl<S: FnMut(Bytes) -> Result<()>> Unpacker<S> {
     /// `limit` is the highest number of raw bytes. `what` names the data in errors. An error of `sink` ends the
     /// decompression and is returned.
     pub fn new(what: &str, limit: u64, sink: S) -> Self {
+        Self::on(Threads::Several, Buffers::default(), what, limit, sink)
+    }
+
+    /// With [`Threads::One`], it needs no runtime.
+    pub(crate) fn on(
+        threads: Threads,
+        Buffers { compressed, raw }: Buffers,
+        what: &str,
+        limit: u64,
+        sink: S,
+    ) -> Self {
         Self {
             what: what.to_owned(),
-            members: Members::default(),
-            inflation: Inflation::default(),
+            members: Members::new(compressed),
+            inflation: Inflation::new(threads, raw),
             out: Out::Members(Chunks::new(what, limit, sink), false),
         }
     }

@@ -1,6 +1,6 @@
 //! The hash chain: one hash that covers all changes up to a revision.
 
-use sha2::{Digest as _, Sha256};
+use snapshot::Hasher;
 
 use super::{entry::Change, name::RunId};
 use crate::base::digest::Digest;
@@ -39,7 +39,7 @@ pub(super) struct Misplaced {
 pub(super) struct Running {
     at: Position,
     /// The hash of an incomplete revision.
-    open: Option<Sha256>,
+    open: Option<Hasher>,
     pub(super) rows: u64,
 }
 
@@ -55,8 +55,8 @@ impl Running {
         }
         let mut hash = self.open.take().unwrap_or_else(|| self.begin(expected));
         for row in &change.rows {
-            hash.update([u8::from(row.deletes)]);
-            hash.update(u64::try_from(row.value.len()).unwrap_or(u64::MAX).to_be_bytes());
+            hash.update(&[u8::from(row.deletes)]);
+            hash.update(&u64::try_from(row.value.len()).unwrap_or(u64::MAX).to_be_bytes());
             hash.update(&row.value);
             self.rows = self.rows.saturating_add(1);
         }
@@ -68,10 +68,10 @@ impl Running {
         Ok(())
     }
 
-    fn begin(&self, revision: u64) -> Sha256 {
-        let mut hash = Sha256::new();
+    fn begin(&self, revision: u64) -> Hasher {
+        let mut hash = Hasher::new();
         hash.update(self.at.chain.as_bytes());
-        hash.update(revision.to_be_bytes());
+        hash.update(&revision.to_be_bytes());
         hash
     }
 

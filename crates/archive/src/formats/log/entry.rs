@@ -42,7 +42,7 @@ pub struct Row {
     /// Whether the row deletes the key.
     pub deletes: bool,
     /// The value in the database: a `KeyValue`, with only the key for a deletion. A decoded value shares the memory of
-    /// its whole entry, so copy a value that you keep.
+    /// up to 1 MiB of its piece, so copy a value that you keep.
     pub value: Bytes,
 }
 

@@ -11,10 +11,14 @@ use super::{
     entry::Entry,
     error::{Error, Result},
     name::{PieceName, RunId},
-    source::{Source, Threads},
+    source::Source,
     wire::{self, Problem, Value},
 };
-use crate::{base::digest::Digest, error::NOT_AUTHENTIC};
+use crate::{
+    base::digest::Digest,
+    error::NOT_AUTHENTIC,
+    formats::gzip::{Buffers, Threads},
+};
 
 /// The maximum size of an entry. etcd limits a row to 1.5 MiB by default, and the client rejects responses over 32 MiB.
 const LARGEST_ENTRY: u64 = 34 << 20;
@@ -35,17 +39,18 @@ pub struct PieceReader<R> {
 impl<R: Read> PieceReader<R> {
     /// Reads the head. Fails if the head does not match `run` and `name`.
     pub fn open(run: RunId, name: PieceName, compressed: R) -> Result<Self> {
-        Self::open_on(Threads::One, run, name, compressed)
+        Self::open_on(Threads::One, Buffers::default(), run, name, compressed)
     }
 
-    pub(super) fn open_on(
+    pub(crate) fn open_on(
         threads: Threads,
+        buffers: Buffers,
         run: RunId,
         name: PieceName,
         compressed: R,
     ) -> Result<Self> {
         let what = format!("{run}/{name}");
-        let mut source = Source::new(&what, compressed, threads);
+        let mut source = Source::new(&what, compressed, threads, buffers);
         let head = match field(&mut source).map_err(|fault| fault.of(&what))? {
             (1, Some(head)) => Head::decode(head),
             (NOT_AUTHENTIC_FIELD, _) => Err(NOT_AUTHENTIC),
@@ -153,10 +158,11 @@ impl<R: Read> PieceReader<R> {
 /// is checked. The CRC detects a change on disk since the first read.
 pub(crate) fn read_again<R: Read>(
     threads: Threads,
+    buffers: Buffers,
     what: String,
     compressed: R,
 ) -> impl Iterator<Item = Result<Entry>> {
-    let mut source = Source::new(&what, compressed, threads).without_digest();
+    let mut source = Source::new(&what, compressed, threads, buffers).without_digest();
     let mut next = move || {
         while !source.peek(1)?.is_empty() {
             if let (2, Some(entry)) = field(&mut source)?

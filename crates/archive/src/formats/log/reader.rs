@@ -9,9 +9,9 @@ use super::{
     error::{Error, Result},
     name::{PieceName, RunId},
     piece::PieceReader,
-    source::Threads,
 };
 use crate::base::digest::Digest;
+use crate::formats::gzip::{Buffers, Threads};
 
 /// A piece to read.
 #[derive(Debug)]
@@ -40,6 +40,7 @@ pub struct Reader<P, R> {
     etcd_cluster: Option<u64>,
     is_over: bool,
     threads: Threads,
+    buffers: Buffers,
 }
 
 impl<P, R> Reader<P, R>
@@ -62,6 +63,7 @@ where
             etcd_cluster,
             is_over: false,
             threads: Threads::One,
+            buffers: Buffers::default(),
         }
     }
 
@@ -113,7 +115,7 @@ where
         if name.first > first {
             return Err(gap(name.first.saturating_sub(1)));
         }
-        let piece = PieceReader::open_on(self.threads, run, name, bytes)?;
+        let piece = PieceReader::open_on(self.threads, self.buffers.clone(), run, name, bytes)?;
         self.etcd_cluster = Some(piece.etcd_cluster());
         self.piece = Some(piece);
         self.compare()

@@ -1,53 +1,44 @@
 //! Decompresses a piece as it is read, with little memory.
 
 use std::fmt;
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
 use std::sync::mpsc::{Receiver, channel};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use snapshot::Hasher;
 
 use crate::{
     base::digest::Digest,
     error::{Error, Result},
-    formats::gzip::{Decoder, Unpacker},
+    formats::gzip::{Buffers, Threads, Unpacker},
 };
 
 /// The maximum uncompressed size of a piece. This program writes 64 MiB, but a single revision may be larger.
 const LARGEST: u64 = 256 << 20;
 /// Compressed bytes that are decoded at once: at most 4 MiB come out of them.
 const STEP: usize = 4 << 10;
+/// Compressed bytes that are read at once.
+const READ_SIZE: usize = 64 << 10;
 
 type Sink = Box<dyn FnMut(Bytes) -> Result<()> + Send>;
-
-/// Where a piece is decompressed.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Threads {
-    /// On the calling thread.
-    One,
-    /// On tokio's blocking threads. The caller blocks on them, so it must not be an async task.
-    Several,
-}
-
-enum Gzip {
-    Decoder(Box<Decoder<Sink>>),
-    Unpacker(Box<Unpacker<Sink>>),
-}
 
 /// The raw bytes of a piece.
 pub(super) struct Source<R> {
     what: String,
-    compressed: R,
+    compressed: BufReader<R>,
     /// `None` at the end of the bytes.
-    decoder: Option<Gzip>,
+    unpacker: Option<Box<Unpacker<Sink>>>,
     decoded: Receiver<Bytes>,
-    buffer: BytesMut,
+    /// The next bytes.
+    buffer: Bytes,
+    /// What is left of the chunk with which `buffer` ends.
+    rest: Bytes,
     /// `None` if no digest is needed.
     taken: Option<Hasher>,
 }
 
 impl<R: Read> Source<R> {
-    pub(super) fn new(what: &str, compressed: R, threads: Threads) -> Self {
+    pub(super) fn new(what: &str, compressed: R, threads: Threads, buffers: Buffers) -> Self {
         let (send, decoded) = channel();
         // The send cannot fail, because the receiver lives as long as the decoder.
         let sink: Sink = Box::new(move |bytes| {
@@ -55,13 +46,11 @@ impl<R: Read> Source<R> {
         });
         Self {
             what: what.to_owned(),
-            compressed,
-            decoder: Some(match threads {
-                Threads::One => Gzip::Decoder(Box::new(Decoder::new(what, LARGEST, sink))),
-                Threads::Several => Gzip::Unpacker(Box::new(Unpacker::new(what, LARGEST, sink))),
-            }),
+            compressed: BufReader::with_capacity(READ_SIZE, compressed),
+            unpacker: Some(Box::new(Unpacker::on(threads, buffers, what, LARGEST, sink))),
             decoded,
-            buffer: BytesMut::new(),
+            buffer: Bytes::new(),
+            rest: Bytes::new(),
             taken: Some(Hasher::new()),
         }
     }
@@ -72,39 +61,57 @@ impl<R: Read> Source<R> {
 
     /// The next bytes, `wanted` or more; fewer only at the end.
     pub(super) fn peek(&mut self, wanted: usize) -> Result<&[u8]> {
-        while self.buffer.len() < wanted {
-            if let Ok(bytes) = self.decoded.try_recv() {
-                self.buffer.extend_from_slice(&bytes);
-            } else if !self.decode()? {
-                break;
+        if self.buffer.is_empty() && wanted > 0 {
+            self.buffer = self.next_chunk()?;
+        }
+        // Only an entry that spans chunks is copied.
+        if self.buffer.len() < wanted {
+            let mut joined = std::mem::take(&mut self.buffer).to_vec();
+            while joined.len() < wanted
+                && let mut chunk = self.next_chunk()?
+                && !chunk.is_empty()
+            {
+                joined.extend_from_slice(&chunk.split_to(chunk.len().min(wanted - joined.len())));
+                self.rest = chunk;
             }
+            self.buffer = joined.into();
         }
         Ok(&self.buffer)
     }
 
+    /// Empty only at the end.
+    fn next_chunk(&mut self) -> Result<Bytes> {
+        let mut chunk = std::mem::take(&mut self.rest);
+        while chunk.is_empty() {
+            if let Ok(bytes) = self.decoded.try_recv() {
+                chunk = bytes;
+            } else if !self.decode()? {
+                break;
+            }
+        }
+        Ok(chunk)
+    }
+
     /// Decodes some more; false at the end.
     fn decode(&mut self) -> Result<bool> {
-        let Some(decoder) = &mut self.decoder else { return Ok(false) };
-        let mut bytes = [0; STEP];
-        let length = self.compressed.read(&mut bytes).map_err(|error| Error::Other {
+        let Some(unpacker) = &mut self.unpacker else { return Ok(false) };
+        let read = self.compressed.fill_buf().map_err(|error| Error::Other {
             what: format!("reading {}", self.what),
             detail: error.to_string(),
         })?;
-        match (bytes.get(..length), decoder) {
-            (Some(some @ [_, ..]), Gzip::Decoder(decoder)) => decoder.push(some)?,
-            (Some(some @ [_, ..]), Gzip::Unpacker(unpacker)) => unpacker.push(some)?,
-            _ => match self.decoder.take() {
-                Some(Gzip::Decoder(decoder)) => decoder.finish()?,
-                Some(Gzip::Unpacker(unpacker)) => unpacker.finish()?,
-                None => {}
-            },
+        if let Some(step) = read.chunks(STEP).next() {
+            let length = step.len();
+            unpacker.push(step)?;
+            self.compressed.consume(length);
+        } else if let Some(unpacker) = self.unpacker.take() {
+            unpacker.finish()?;
         }
         Ok(true)
     }
 
     /// Consumes peeked bytes and adds them to the digest.
     pub(super) fn take(&mut self, length: usize) -> Bytes {
-        let bytes = self.buffer.split_to(length.min(self.buffer.len())).freeze();
+        let bytes = self.buffer.split_to(length.min(self.buffer.len()));
         if let Some(taken) = &mut self.taken {
             taken.update(&bytes);
         }

@@ -70,7 +70,7 @@ impl History {
             revision: row.main,
             sub: row.sub,
             deletes: row.put.is_none(),
-            value: row.value(),
+            value: row.value().into(),
         };
         self.rows.iter().map(change).collect()
     }
@@ -161,4 +161,10 @@ pub fn varint(into: &mut Vec<u8>, mut number: u64) {
         number >>= 7;
     }
     into.push(u8::try_from(number).unwrap());
+}
+
+pub fn flip_last_bit(change: &mut build::Change) {
+    let mut value = change.value.to_vec();
+    *value.last_mut().unwrap() ^= 1;
+    change.value = value.into();
 }
