@@ -12,7 +12,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use planner::names::UrlScheme;
 
-use crate::certificates::authorities;
+use crate::certificates::ca_secrets;
 use crate::certificates::issued::of_client;
 use crate::certificates::logins::Login;
 use crate::certificates::problem::CertificateProblem;
@@ -177,7 +177,7 @@ impl<'a> UserSecrets<'a> {
         shared.retain(|key, _| key == ENDPOINTS || key == TRUSTED);
         let issuer = match life {
             Some(life) => {
-                Some((authorities::stored(&store, &objects::client_ca(cluster)).await?.0, life))
+                Some((ca_secrets::stored(&store, &objects::client_ca(cluster)).await?.0, life))
             }
             None => None,
         };
@@ -192,7 +192,7 @@ impl<'a> UserSecrets<'a> {
         if let Some((ca, life)) = &self.issuer {
             let same =
                 there.as_ref().filter(|it| text(it, USER[0]).as_ref() == Some(&login.username));
-            wanted.extend(authorities::renewed(same, ca, &of_client(&login.username), *life, now)?);
+            wanted.extend(ca_secrets::renewed(same, ca, &of_client(&login.username), *life, now)?);
         }
         let values =
             [&login.username, &login.password].map(|value| ByteString(value.clone().into_bytes()));

@@ -24,7 +24,7 @@ use crate::certificates::served::OrderedCertificate;
 use crate::certificates::x509::ca::{CaOptions, CertificateAuthority, TrustedBy};
 use crate::certificates::x509::leaf::{CertificateRequest, Purpose};
 use crate::certificates::x509::{CertifiedKey, chain};
-use crate::certificates::{authorities, x509};
+use crate::certificates::{ca_secrets, x509};
 use crate::error::Error;
 use crate::k8s::is_refused;
 use crate::spec::tls::{CLIENT_PAIR, STANDARD_KEYS, TlsSecret, TlsSettings};
@@ -217,7 +217,7 @@ impl CertificateIssuer<'_> {
             life: self.validity.ca,
             trusted_by: TrustedBy::Members(self.trusts),
         };
-        authorities::of_cluster(&self.store, secret, &options, is_trusted, now).await
+        ca_secrets::of_cluster(&self.store, secret, &options, is_trusted, now).await
     }
 
     async fn certificates(
@@ -228,7 +228,7 @@ impl CertificateIssuer<'_> {
         now: Timestamp,
     ) -> Result<Secret, Error> {
         let life = self.validity.leaf;
-        authorities::certificates(&self.store, secret, ca, requests, life, now).await
+        ca_secrets::certificates(&self.store, secret, ca, requests, life, now).await
     }
 }
 

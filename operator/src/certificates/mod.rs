@@ -16,7 +16,7 @@
 //! ([`connection`]). Backup sidecars have certificates of their own, see [`sidecar_secrets`]. Only [`secrets`] calls the
 //! Kubernetes API for Secrets.
 
-pub mod authorities;
+pub mod ca_secrets;
 pub mod cache;
 pub mod check;
 pub mod client_renewal;

@@ -13,7 +13,7 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Client, ResourceExt};
 
-use crate::certificates::authorities;
+use crate::certificates::ca_secrets;
 use crate::certificates::secrets::{self, CURRENT, OPAQUE, SecretStore, TRUSTED, pair, text};
 use crate::certificates::x509::CertifiedKey;
 use crate::certificates::x509::ca::CertificateAuthority;
@@ -85,7 +85,7 @@ impl<'a> SidecarSecrets<'a> {
             self.write(&objects::backup_proxy(&self.cluster.name.name), data.into()).await?;
             more.push(format!(" {}", proxy.url));
         }
-        let operator_ca = authorities::of_sidecars(self.client, operators, now).await?;
+        let operator_ca = ca_secrets::of_sidecars(self.client, operators, now).await?;
         // The hash is an annotation. Without a key that only the operator has, a short password could be guessed from it.
         let key = operator_ca.current.key.expose();
         let is_given = credentials.is_some() || ca.is_some() || more.len() > 1;
@@ -103,7 +103,7 @@ impl<'a> SidecarSecrets<'a> {
     }
 
     pub async fn ensure_reader(&self, operators: &str, now: Timestamp) -> Result<(), Error> {
-        let operator_ca = authorities::of_sidecars(self.client, operators, now).await?;
+        let operator_ca = ca_secrets::of_sidecars(self.client, operators, now).await?;
         let name = &self.cluster.name;
         let host = objects::restore_reader_host(&name.name, &name.namespace);
         let common_name = objects::restore_reader(&name.name);
@@ -151,7 +151,7 @@ impl<'a> SidecarSecrets<'a> {
     ) -> Result<CertifiedKey, Error> {
         let requests = [(CURRENT, request)];
         let secret =
-            authorities::certificates(&self.store, name, operator_ca, &requests, LIFE, now).await?;
+            ca_secrets::certificates(&self.store, name, operator_ca, &requests, LIFE, now).await?;
         pair(&secret, CURRENT).ok_or(Error::Conflict { what: "writing a certificate" })
     }
 

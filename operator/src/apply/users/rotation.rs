@@ -17,7 +17,7 @@ use planner::Phase;
 use super::{Users, UsersState};
 use crate::certificates::logins::{Leaked, Logins, StoredLogins};
 use crate::certificates::secrets::new_password;
-use crate::certificates::{authorities, connection};
+use crate::certificates::{ca_secrets, connection};
 use crate::error::Error;
 use crate::record::records;
 use crate::sidecar::state::BackupState;
@@ -47,7 +47,7 @@ impl Users<'_> {
             return Ok(());
         }
         let created = self.current.cluster.creation_timestamp();
-        let (ca, _) = authorities::stored(&store, &objects::client_ca(cluster)).await?;
+        let (ca, _) = ca_secrets::stored(&store, &objects::client_ca(cluster)).await?;
         let connection = store.get(&objects::connection(cluster)).await?;
         if connection.is_some_and(|it| it.creation_timestamp() < created)
             || created.is_none_or(|time| ca.is_older_than(time.0))
@@ -92,7 +92,7 @@ impl Users<'_> {
             self.certificates.forget(&self.at.cluster.uid);
             match leaked {
                 Leaked::ClientCa => {
-                    authorities::retire(&store, &objects::client_ca(&current.name.name)).await?;
+                    ca_secrets::retire(&store, &objects::client_ca(&current.name.name)).await?;
                 }
                 Leaked::ConnectionPassword => {
                     connection::replace_password(&store, self.at.cluster).await?;

@@ -123,8 +123,8 @@ async fn two_replicas_that_make_the_authority_at_once_end_with_the_same() {
     let (one, _one) = table.serve();
     let (two, _two) = table.serve();
     let both = tokio::join!(
-        authorities::of_sidecars(&one, "ops", now),
-        authorities::of_sidecars(&two, "ops", now)
+        ca_secrets::of_sidecars(&one, "ops", now),
+        ca_secrets::of_sidecars(&two, "ops", now)
     );
     let (one, two) = (both.0.unwrap(), both.1.unwrap());
     let made = "POST /api/v1/namespaces/ops/secrets".to_owned();
@@ -139,11 +139,11 @@ async fn two_replicas_that_renew_the_authority_at_once_make_one_successor() {
     let (table, made) = (FakeApiServer::default(), clock::now());
     let (one, _one) = table.serve();
     let (two, _two) = table.serve();
-    authorities::of_sidecars(&one, "ops", made).await.unwrap();
+    ca_secrets::of_sidecars(&one, "ops", made).await.unwrap();
     let due = made + DAY * 365 * 7;
     let (first, second) = tokio::join!(
-        authorities::of_sidecars(&one, "ops", due),
-        authorities::of_sidecars(&two, "ops", due)
+        ca_secrets::of_sidecars(&one, "ops", due),
+        ca_secrets::of_sidecars(&two, "ops", due)
     );
     let (won, lost) = if first.is_ok() { (first, second) } else { (second, first) };
     assert!(matches!(lost, Err(Error::Conflict { .. })), "the next reconcile reads it again");

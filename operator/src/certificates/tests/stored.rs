@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::*;
-use crate::certificates::authorities;
+use crate::certificates::ca_secrets;
 use crate::certificates::sidecar_secrets::tests as sidecar;
 
 /// The Secrets at one time, that time, and what the pods of the members say of the CAs that they trust.
@@ -38,7 +38,7 @@ async fn what_the_first_release_has_stored_is_used_as_it_is() {
         assert_eq!(issued.tls.trusts.as_ref(), trusts.first(), "{name}");
         assert!(issued.next_cas.is_empty() && issued.notice.is_none(), "{name}");
         let (client, _serving) = server.serve();
-        let ca = authorities::of_sidecars(&client, "ops", now).await.unwrap();
+        let ca = ca_secrets::of_sidecars(&client, "ops", now).await.unwrap();
         assert_eq!(ca.next.is_some(), has_successor, "{name}");
     }
 }
