@@ -7,7 +7,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use api::decisions::export_command::export_command;
+use api::decisions::export_command::ExportCommand;
 use api::init_protocol::drill;
 use archive::formats::manifest::{Manifest, Reason};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -190,12 +190,16 @@ async fn the_copy_and_the_escrow_key_give_the_cluster_and_its_secrets() {
 fn the_manual_shows_the_command_that_the_plugin_and_the_operator_print() {
     let bucket =
         json!({"bucket": "etcd-backups", "region": "us-east-1", "credentialsSecret": "far"});
-    let policy = json!({"encryption": {"escrow": ["age1x"]}, "copy": {"s3": bucket}});
-    let policy = serde_json::from_value(policy).unwrap();
-    let printed =
-        export_command("shop", "kv", None, &policy, drill::COPY, "a2b97ac8db19def0").unwrap();
+    let key_id = Some("a2b97ac8db19def0");
+    let command =
+        ExportCommand { namespace: "shop", cluster: "kv", key_id, ..ExportCommand::default() };
     let words: Vec<_> = MANUAL.split_whitespace().filter(|word| *word != "\\").collect();
-    assert!(words.join(" ").contains(&printed), "{printed}");
+    for encryption in [json!({"escrow": ["age1x"]}), json!(null)] {
+        let policy = json!({"encryption": encryption, "copy": {"s3": bucket}});
+        let printed = command.line(&serde_json::from_value(policy).unwrap(), drill::COPY).unwrap();
+        assert!(words.join(" ").contains(&printed), "{printed}");
+    }
+    assert!(MANUAL.contains(&command.after_review()));
 }
 
 #[tokio::test]

@@ -47,7 +47,6 @@ async fn of_cluster(
     mut cluster: Box<Cluster>,
     args: &StatusArgs,
 ) -> Result<bool> {
-    cluster.metadata.managed_fields = None;
     let all = std::slice::from_ref(&*cluster);
     let (zones, protection, doubts) = tokio::join!(
         Box::pin(placement::zones(kubernetes, &cluster)),
@@ -63,6 +62,8 @@ async fn of_cluster(
         output::line(&screen(&cluster, &status, &zones, &protection, &plugin, now))?;
         return Ok(status.problems.iter().any(api::resources::status::Problem::needs_attention));
     };
+    let rebuild = rebuild::command(&cluster, &status);
+    cluster.metadata.managed_fields = None;
     let (mut object, attention) =
         (serde_json::to_value(&cluster)?, verdict::of(&cluster, &status, &plugin).attention);
     if let Some(fields) = object.as_object_mut() {
@@ -72,9 +73,7 @@ async fn of_cluster(
             "ifYouLose".into(),
             serde_json::to_value(outlook::answers(&cluster, &status, &zones, now))?,
         );
-        fields.extend(
-            rebuild::command(&cluster, &status).map(|command| ("rebuild".into(), command.into())),
-        );
+        fields.extend(rebuild.map(|command| ("rebuild".into(), command.into())));
     }
     output::object(format, &object).map(|()| !attention.is_empty())
 }

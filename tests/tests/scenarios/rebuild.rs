@@ -25,6 +25,8 @@ use crate::forecast::forecasts;
 
 /// Words of the refusal of a source that has stored changes in the last three minutes.
 const RUNNING: &str = "may still be running";
+/// A field that a second manager can share.
+const SIZE: &str = r#"{"apiVersion":"etcd.coreos.com/v1beta1","kind":"Cluster","metadata":{"name":"kv"},"spec":{"size":1}}"#;
 /// Makes `kubectl get` print the keys in their Secret.
 const KEY_FILE: &str = r#"go-template={{index .data "key.txt" | base64decode}}"#;
 
@@ -66,9 +68,10 @@ async fn rebuilt(sandbox: &Sandbox) -> Result<Site<'_>> {
     ensure!(stored.is_empty(), "the rehearsal has stored {stored:?}");
     forecasts(sandbox, "kv", &[("Kubernetes", "Rebuild")]).await?;
 
+    site.run(&format!("echo '{SIZE}' {APPLY} --field-manager=helm")).await?;
+    let pipe = site.noted_pipe_for_helm().await?;
     site.lose().await?;
-    let export = format!("{noted} --allow-running-source");
-    let said = site.run(&format!("{export} {APPLY}")).await?;
+    let said = site.run(&format!("{noted} --allow-running-source {pipe}")).await?;
     ensure!(said.contains(&format!("revision {revision} ")), "another revision: {said}");
     clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await?;
     site.run(&site.steps(MANUAL, "After the rebuild")?).await?;

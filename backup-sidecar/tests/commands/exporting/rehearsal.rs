@@ -10,7 +10,6 @@ use crate::{
     logged::stop,
 };
 
-const CHECKLIST: &str = include_str!("../../../../docs/production.md");
 const REHEARSE: &str = "--rehearse-in=shop-rehearsal";
 
 #[tokio::test]
@@ -74,7 +73,7 @@ async fn a_rehearsal_beside_a_running_cluster_refers_to_it_only_for_its_backups(
     assert!(!run.stderr.contains("-n shop ") && !run.stderr.contains("is stopped"), "{run:?}");
     for line in run.stderr.lines().rev().take(4) {
         let (_, command) = line.split_once(": ").unwrap();
-        assert!(CHECKLIST.contains(command), "{command}");
+        assert!(super::MANUAL.contains(command), "{command}");
     }
 
     let stored = archive.files_with_unfinished();

@@ -9,46 +9,65 @@ pub const NOTED_KEY_ID: &str = "KEY_ID";
 /// Stands for the bucket in the operator's flags.
 const DEFAULT_BUCKET: &str = "BUCKET";
 
-/// The command for the backups in `store`, which is [`drill::FIRST`] or [`drill::COPY`]. `None` if they are not
-/// encrypted, or not in a bucket.
-pub fn export_command(
-    namespace: &str,
-    cluster: &str,
-    uid: Option<&str>,
-    policy: &BackupPolicy,
-    store: &str,
-    key_id: &str,
-) -> Option<String> {
-    let is_secrets_only = false;
-    command_for(namespace, cluster, uid, policy, store, key_id, is_secrets_only)
+/// Where the manifests of unencrypted backups go. Nothing proves who wrote those, so the user reviews them first.
+const REVIEWED_FILE: &str = "rebuild.yaml";
+
+/// What the command is for.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ExportCommand<'a> {
+    /// The Cluster's namespace.
+    pub namespace: &'a str,
+    /// The Cluster's name.
+    pub cluster: &'a str,
+    /// Selects one of several Clusters that had the name.
+    pub uid: Option<&'a str>,
+    /// The ID of the backup key. Encrypted backups need it.
+    pub key_id: Option<&'a str>,
+    /// Leaves out the Cluster and the store's credentials, because they already exist.
+    pub is_secrets_only: bool,
+    /// The tool that has applied the Cluster. If kubectl owned its fields instead, that tool could not change them.
+    pub field_manager: Option<&'a str>,
 }
 
-/// With `is_secrets_only`, the Cluster and the store's credentials are left out, because they already exist.
-pub(crate) fn command_for(
-    namespace: &str,
-    cluster: &str,
-    uid: Option<&str>,
-    policy: &BackupPolicy,
-    store: &str,
-    key_id: &str,
-    is_secrets_only: bool,
-) -> Option<String> {
-    let encryption = policy.encryption.as_ref()?;
-    let (url, has_credentials) = if store == drill::COPY { copy(policy) } else { first(policy) }?;
-    let mut words = vec!["etcd-backup-sidecar", "export", "--store", &url];
-    words.extend(["--namespace", namespace, "--cluster", cluster]);
-    words.extend(uid.into_iter().flat_map(|uid| ["--uid", uid]));
-    if encryption.escrow.is_empty() {
-        words.extend(["--key-file", "key.txt"]);
-    } else {
-        words.extend(["--escrow-key", "escrow.txt", "--key-id", key_id]);
+impl ExportCommand<'_> {
+    /// The command line for the backups in `store`, which is [`drill::FIRST`] or [`drill::COPY`]. `None` if they are not
+    /// in a bucket, or if the key's ID is missing.
+    pub fn line(&self, policy: &BackupPolicy, store: &str) -> Option<String> {
+        let (url, has_credentials) =
+            if store == drill::COPY { copy(policy) } else { first(policy) }?;
+        let mut export = vec!["etcd-backup-sidecar", "export", "--store", &url];
+        export.extend(["--namespace", self.namespace, "--cluster", self.cluster]);
+        export.extend(self.uid.into_iter().flat_map(|uid| ["--uid", uid]));
+        match policy.encryption.as_ref().map(|it| (it.escrow.is_empty(), self.key_id)) {
+            None => export.push("--trust-store"),
+            Some((_, None)) => return None,
+            Some((true, _)) => export.extend(["--key-file", "key.txt"]),
+            Some((false, Some(id))) => {
+                export.extend(["--escrow-key", "escrow.txt", "--key-id", id]);
+            }
+        }
+        if self.is_secrets_only {
+            export.push("--secrets-only");
+        } else if has_credentials {
+            export.push("--with-store-credentials");
+        }
+        let export = shlex::try_join(export).ok()?;
+        Some(if policy.encryption.is_some() {
+            format!("{export} | {}", self.apply("-"))
+        } else {
+            format!("{export} --output {REVIEWED_FILE}")
+        })
     }
-    if is_secrets_only {
-        words.push("--secrets-only");
-    } else if has_credentials {
-        words.push("--with-store-credentials");
+
+    /// What follows the line of unencrypted backups.
+    pub fn after_review(&self) -> String {
+        self.apply(REVIEWED_FILE)
     }
-    Some(format!("{} | kubectl apply --server-side -f -", shlex::try_join(words).ok()?))
+
+    fn apply(&self, file: &str) -> String {
+        let manager = self.field_manager.map_or_default(|it| format!(" --field-manager={it}"));
+        format!("kubectl apply --server-side -f {file}{manager}")
+    }
 }
 
 /// A store's URL, and whether `export` can write the Secret with its credentials.
@@ -114,7 +133,10 @@ mod tests {
     use super::*;
 
     fn command(policy: Value, store: &str) -> Option<String> {
-        export_command("shop", "kv", None, &serde_json::from_value(policy).unwrap(), store, "e9be")
+        let key_id = Some("e9be");
+        let command =
+            ExportCommand { namespace: "shop", cluster: "kv", key_id, ..ExportCommand::default() };
+        command.line(&serde_json::from_value(policy).unwrap(), store)
     }
 
     #[test]
@@ -131,7 +153,8 @@ mod tests {
         assert_eq!(command(policy, drill::FIRST), None, "a volume is lost with its Kubernetes");
 
         let mut policy = json!({"storageType": "GCS", "gcs": {"bucket": "near"}});
-        assert_eq!(command(policy.clone(), drill::FIRST), None);
+        let unencrypted = command(policy.clone(), drill::FIRST).unwrap();
+        assert!(unencrypted.ends_with("--cluster kv --trust-store --output rebuild.yaml"));
         policy["encryption"] = json!({"keySecret": "own"});
         let expected = "--store gs://near --namespace shop --cluster kv --key-file key.txt |";
         assert!(command(policy, drill::FIRST).unwrap().contains(expected));

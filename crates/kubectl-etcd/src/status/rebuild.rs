@@ -1,6 +1,6 @@
-//! What to keep with the escrow key: the ID of the backup key, and the command that rebuilds the cluster.
+//! What to keep outside Kubernetes: the ID of the backup key, and the command that rebuilds the cluster.
 
-use api::decisions::export_command::export_command;
+use api::decisions::export_command::ExportCommand;
 use api::decisions::rebuild::Site::{Inside, Outside, Unknown};
 use api::decisions::rebuild::sites;
 use api::init_protocol::drill::{COPY, FIRST};
@@ -11,10 +11,19 @@ use kube::ResourceExt;
 
 use super::text::Fact;
 
-/// Nothing without encryption, or until the sidecar has reported its key.
+/// The tools that apply a Cluster on the server side, by the names of their field managers.
+const TOOLS: [&str; 4] = ["helm", "argocd-controller", "helm-controller", "kustomize-controller"];
+
+/// With encryption, nothing until the sidecar has reported its key.
 pub(super) fn facts(cluster: &Cluster, status: &ClusterStatus) -> Vec<Fact> {
-    let encryption = cluster.spec.backup.as_ref().and_then(|policy| policy.encryption.as_ref());
-    let Some((encryption, id)) = encryption.zip(key_id(status)) else { return Vec::new() };
+    let command = command(cluster, status);
+    let Some(encryption) = cluster.spec.backup.as_ref().and_then(|it| it.encryption.as_ref())
+    else {
+        let apply = ExportCommand { field_manager: tool(cluster), ..ExportCommand::default() };
+        let next = format!("then review that file, and run: {}", apply.after_review());
+        return command.map_or_default(|command| vec![("Rebuild", command), ("", next)]);
+    };
+    let Some(id) = key_id(status) else { return Vec::new() };
     let secrets = if status.problem(Reason::SecretsNotSaved).is_some() {
         "backups lack some of the Secrets"
     } else if encryption.include_secrets {
@@ -22,7 +31,7 @@ pub(super) fn facts(cluster: &Cluster, status: &ClusterStatus) -> Vec<Fact> {
     } else {
         "backups lack the CA and the passwords (includeSecrets)"
     };
-    let Some(command) = command(cluster, status) else {
+    let Some(command) = command else {
         let advice = if has_later_data(status) {
             "not shown while LaterData is True; keep the line that you noted for the earlier cluster"
         } else {
@@ -46,8 +55,20 @@ pub(super) fn command(cluster: &Cluster, status: &ClusterStatus) -> Option<Strin
         _ if policy.copy.is_some() => COPY,
         _ => FIRST,
     };
-    let id = key_id(status)?;
-    export_command(&cluster.namespace()?, &cluster.name_any(), None, policy, store, id)
+    let command = ExportCommand {
+        namespace: &cluster.namespace()?,
+        cluster: &cluster.name_any(),
+        key_id: key_id(status),
+        field_manager: tool(cluster),
+        ..ExportCommand::default()
+    };
+    command.line(policy, store)
+}
+
+fn tool(cluster: &Cluster) -> Option<&str> {
+    let applied =
+        cluster.managed_fields().iter().filter(|it| it.operation.as_deref() == Some("Apply"));
+    applied.filter_map(|it| it.manager.as_deref()).find(|manager| TOOLS.contains(manager))
 }
 
 /// This cluster's command must not replace the noted one, which may have the only trusted ID of the earlier key.

@@ -71,7 +71,8 @@ impl World<'_> {
         Ok(matches!(self.await_prospect().await?, Prospect::Promised(_)))
     }
 
-    /// Returns the printed command, without its pipe, once it has passed `--check`. None without a promise.
+    /// Returns the printed command, without its pipe, once it has passed `--check`. None without a promise, and for
+    /// unencrypted backups, whose manifests cannot be piped.
     pub async fn promised_command(&mut self) -> Result<Option<String>> {
         let start = Instant::now();
         loop {
@@ -86,17 +87,19 @@ impl World<'_> {
             }
             let is_current =
                 condition["observedGeneration"] == view.cluster["metadata"]["generation"];
-            if !is_true || !is_current || !self.has("/backup/encryption") {
+            if !is_true || !is_current {
                 return Ok(None);
             }
             let line = text(&view.cluster["rebuild"]);
-            let problem = if let Some((printed, _)) = line.split_once(" | kubectl apply ") {
+            let is_encrypted = self.has("/backup/encryption");
+            let end = if is_encrypted { " | kubectl apply " } else { " --output " };
+            let problem = if let Some((printed, _)) = line.split_once(end) {
                 let output = self.run_printed(printed, &["--check"]).await?;
                 let said = message(&output);
                 let last = said.lines().last().unwrap_or_default();
                 let has_passed = output.status.success() && last.starts_with("check passed");
                 if has_passed && last.contains(&self.uid) {
-                    return Ok(Some(printed.to_owned()));
+                    return Ok(is_encrypted.then(|| printed.to_owned()));
                 }
                 format!("`{printed} --check` does not pass with the UID {}: {said}", self.uid)
             } else {

@@ -5,10 +5,10 @@ use serde_json::json;
 use tests::keys;
 use tests::scenario::{Sandbox, TIMEOUT};
 
+use super::SIZE;
 use super::release::{Release, WARNING, annotated_service};
 use super::site::{APPLY, Clients, MANUAL, Site};
 use crate::data::is_logged;
-use crate::installation::helm::refused;
 
 const INSTALL: &str = "helm upgrade --install RELEASE CHART -f values.yaml --wait";
 
@@ -30,18 +30,15 @@ async fn helm_upgrades_a_rebuilt_cluster_although_it_was_installed_too_early() -
         keys::fill(&cluster.client().await?, "fill/").await?;
         site.put_and_copy(&cluster).await?;
         let clients = Clients::of(sandbox, &cluster).await?;
-        let noted = site.noted_command().await?;
+        let (noted, pipe) = (site.noted_command().await?, site.noted_pipe_for_helm().await?);
 
         site.lose().await?;
         site.run(&format!("kubectl create namespace {}", sandbox.namespace())).await?;
         tests::scenario::production::create_credentials(sandbox).await?;
         release.run(&INSTALL.replace(" --wait", "")).await?;
-        Box::pin(rebuild_with_second_tries(&site, &noted)).await?;
+        Box::pin(rebuild_with_second_tries(&site, &noted, &pipe)).await?;
         clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await?;
 
-        let said = release.run(&format!("{INSTALL} --take-ownership --force-conflicts")).await?;
-        ensure!(said.contains(WARNING), "the notes do not warn: {said}");
-        refused(release.changes_and_removes_values().await, "conflict")?;
         release.values["auth"]["rbac"]["rootPassword"] = "quince".into();
         release.take_back().await?;
         release.take_back().await?;
@@ -49,19 +46,23 @@ async fn helm_upgrades_a_rebuilt_cluster_although_it_was_installed_too_early() -
         let template = "-o=go-template={{.data.password | base64decode}}";
         let password = sandbox.kubectl(&["get", "secret", "kv-root", template], "").await?;
         ensure!(password == "quince", "root's password is still {password}");
+
+        site.run(&format!("echo '{SIZE}' {APPLY}")).await?;
+        let said = release.run(INSTALL).await?;
+        ensure!(said.contains(WARNING), "the notes do not warn: {said}");
         Ok(())
     })
     .await
 }
 
-async fn rebuild_with_second_tries(site: &Site<'_>, noted: &str) -> Result<()> {
+async fn rebuild_with_second_tries(site: &Site<'_>, noted: &str, pipe: &str) -> Result<()> {
     let checks = site.steps(MANUAL, "After the rebuild")?;
     let waiting = site.sandbox.existing_cluster("kv").await?;
     site.sandbox.offers(&waiting, "start-empty").await?;
     ensure!(waiting.pods().await?.is_empty(), "an empty cluster was started");
 
     site.run("kubectl delete clusters.etcd/kv secret/kv-root").await?;
-    let command = format!("{noted} --allow-running-source {APPLY}");
+    let command = format!("{noted} --allow-running-source {pipe}");
     site.run(&format!("{command}\n{command}")).await?;
     site.run(&checks).await.map(drop)
 }

@@ -4,10 +4,9 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tests::scenario::Sandbox;
 
-use super::site::{Clients, EXPORT, Site};
+use super::site::{Clients, EXPORT, MANUAL, Site};
 use crate::data::all_keys;
 
-const CHECKLIST: &str = include_str!("../../../../docs/production.md");
 const FLAG: &str = "--rehearse-in";
 
 /// A part of the spec that gives production external addresses.
@@ -15,7 +14,7 @@ pub(super) fn exposed_service() -> Value {
     json!({"service": {"type": "NodePort", "names": ["etcd.example.com"]}})
 }
 
-/// Pastes the checklist's commands. Returns what the bucket has gained besides pins, as paths from `v1`.
+/// Pastes the manual's commands. Returns what the bucket has gained besides pins, as paths from `v1`.
 pub(super) async fn rehearse(
     site: &Site<'_>,
     noted: &str,
@@ -24,8 +23,8 @@ pub(super) async fn rehearse(
 ) -> Result<Vec<String>> {
     let production = site.sandbox.namespace();
     let name = format!("{production}-rehearsal");
-    let mut blocks = CHECKLIST.split("```").filter_map(|block| block.strip_prefix("sh\n"));
-    let block = blocks.find(|it| it.contains(FLAG)).context("the checklist has no rehearsal")?;
+    let mut blocks = MANUAL.split("```").filter_map(|block| block.strip_prefix("sh\n"));
+    let block = blocks.find(|it| it.contains(FLAG)).context("the manual has no rehearsal")?;
     let block = block.replace("shop-rehearsal", &name).replace(&format!("{EXPORT}…"), noted);
     let (deletion, steps): (Vec<_>, Vec<_>) =
         block.trim().lines().partition(|line| line.contains(" delete "));

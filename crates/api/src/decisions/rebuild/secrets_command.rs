@@ -1,6 +1,6 @@
 //! The command that brings back the Secrets for which a rebuild from Git waits.
 
-use crate::decisions::export_command::{NOTED_KEY_ID, command_for};
+use crate::decisions::export_command::{ExportCommand, NOTED_KEY_ID};
 use crate::resources::spec::backup::BackupPolicy;
 
 /// The command for the backups of the cluster `uid` in `store`. `None` if they are not encrypted, or not in a bucket.
@@ -11,6 +11,8 @@ pub fn secrets_command(
     policy: &BackupPolicy,
     store: &str,
 ) -> Option<String> {
-    let is_secrets_only = true;
-    command_for(namespace, cluster, Some(uid), policy, store, NOTED_KEY_ID, is_secrets_only)
+    policy.encryption.as_ref()?;
+    let (uid, key_id) = (Some(uid), Some(NOTED_KEY_ID));
+    ExportCommand { namespace, cluster, uid, key_id, is_secrets_only: true, field_manager: None }
+        .line(policy, store)
 }

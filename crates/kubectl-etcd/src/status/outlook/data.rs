@@ -106,8 +106,7 @@ impl Backups<'_> {
         let step = match (is_from_manifest, needs_export) {
             (true, false) => "once its manifest and Secrets are applied again",
             (true, true) => "once you have brought back its Secrets",
-            (false, _) if policy.encryption.is_some() => "once you have run the Rebuild command",
-            (false, _) => "once you have applied it again and answered its question",
+            (false, _) => "once you have run the Rebuild command",
         };
         let reads_copy =
             needs_copy(sites) || !is_from_manifest && matches!(sites, [_, Some(Site::Outside)]);
