@@ -107,10 +107,14 @@ impl Status {
                 self.add(text);
             }
         }
-        if report.problems.is_empty() && !report.ready {
-            let text = "the pod is not ready: the first backup has not finished";
-            self.findings.progress.push(text.into());
-            self.findings.attention.push(text.into());
+        if report.problems.is_empty() {
+            let unconfirmed = if report.ready {
+                report.pending.clone()
+            } else {
+                vec!["the pod is not ready: the first backup has not finished".into()]
+            };
+            self.findings.progress.extend(unconfirmed.clone());
+            self.findings.attention.extend(unconfirmed);
         }
         if is_unreachable && report.etcd.is_none() && installation.preset() == Some("k3s") {
             self.add(SQLITE.into());
@@ -168,6 +172,7 @@ impl Status {
             Some(report) if report.sidecar.recent_backup.is_none() => screen::NO_BACKUP_YET,
             Some(report) if !report.ready => "unknown until the backup pod is ready",
             Some(_) if self.drills.iter().any(has_failed) => screen::FAILED_DRILL,
+            Some(report) if !report.pending.is_empty() => "not confirmed yet",
             Some(_) => "protected by backups",
         };
         Verdict { clients, data, ..self.findings.clone() }
@@ -250,7 +255,6 @@ fn stored(report: &StandaloneStatus, now: Timestamp) -> Vec<Fact> {
     if !report.attachments.is_empty() {
         facts.push(("Attached", report.attachments.join(", ")));
     }
-    facts.extend(report.pending.iter().map(|gap| ("Pending", gap.clone())));
     facts
 }
 
@@ -269,7 +273,7 @@ fn backups(report: &StandaloneStatus, now: Timestamp) -> String {
     parts
         .extend(sidecar.next.map(|next| format!("the next in {}", span(next.duration_since(now)))));
     if sidecar.earlier_backups > 0 {
-        parts.push(format!("{} of other histories", sidecar.earlier_backups));
+        parts.push(format!("{} of other timelines", sidecar.earlier_backups));
     }
     parts.join("; ")
 }

@@ -216,6 +216,13 @@ async fn status_passes_on_what_the_pod_reports_and_never_calls_the_unknown_fine(
     assert_eq!(attention(&mock).await, "the pod is not ready: the first backup has not finished");
     assert!(mock.run("status prod").await.1.contains("Backups      unknown"));
 
+    let mut unchecked = report(&json!([]));
+    unchecked["pending"] = json!(["the newest backup is not checked yet"]);
+    mock.prepare(REPORT, 200, &unchecked);
+    let (code, output) = mock.run("status prod --strict").await;
+    assert!(code == 1 && output.contains("\nData         not confirmed yet"), "{output}");
+    assert!(output.contains("the newest backup is not checked yet"), "{output}");
+
     let unreachable = json!([{"reason": "EtcdUnreachable", "message": "refused"}]);
     mock.prepare(REPORT, 200, &json!({"problems": unreachable}));
     assert_eq!(attention(&mock).await, "EtcdUnreachable: refused");
