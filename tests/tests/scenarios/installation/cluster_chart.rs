@@ -37,6 +37,7 @@ async fn an_upgrade_undoes_kubectl_scale_only_when_it_is_forced() -> Result<()> 
         let values = |size: u8| json!({"replicaCount": size, "spec": {"paused": true}});
         let notes = helm.run(&["install", "kv", &etcd], &values(1)).await?;
         ensure!(notes.contains("--force-conflicts"), "{notes}");
+        ensure!(notes.contains("takes no backups"), "{notes}");
         sandbox.kubectl(&["scale", "etcd", "kv-etcd", "--replicas=3"], "").await?;
         refused(helm.run(&["upgrade", "kv", &etcd], &values(1)).await, ".spec.size")?;
         helm.run(&["upgrade", "kv", &etcd], &values(3)).await?;
