@@ -64,7 +64,7 @@ impl Subject {
             Self::Keys => ("the keys open all stored data", Some(30)),
             Self::Copy => ("the copy is up to date", None),
             Self::Log => ("the change log follows etcd", None),
-            Self::History => ("etcd has kept its history through an interruption", None),
+            Self::History => ("etcd has kept its data through an interruption", None),
             Self::Writers => ("all writers of the change log agree", Some(30)),
             Self::Users => ("the newest backup has etcd's users", None),
             Self::Settings => ("the newest backup has the members' settings", None),

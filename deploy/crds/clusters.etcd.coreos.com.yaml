@@ -2215,7 +2215,7 @@ spec:
                         !format.labelValue().validate(self[k]).hasValue())
                   priorityClassName:
                     description: |-
-                      PriorityClass of the members, the backup sidecar and the restore server. Default: the cluster's default class.
+                      PriorityClass of the members, the backup sidecar and the restore reader. Default: the cluster's default class.
 
                       The last two run without it if Kubernetes refuses it for them, or if members need its quota. To try again, remove the annotation etcd.coreos.com/priority-class-refused from their Deployment.
                     maxLength: 253
@@ -2487,7 +2487,7 @@ spec:
                     description: |-
                       Tolerations of the pods.
 
-                      The backup sidecar and the restore server tolerate node.kubernetes.io/unreachable for 5 seconds, and node.kubernetes.io/not-ready for 30. A toleration that names such a key replaces that, and also applies to members.
+                      The backup sidecar and the restore reader tolerate node.kubernetes.io/unreachable for 5 seconds, and node.kubernetes.io/not-ready for 30. A toleration that names such a key replaces that, and also applies to members.
                     items:
                       description: >-
                         The pod this Toleration is attached to tolerates any taint that matches the
@@ -2699,7 +2699,7 @@ spec:
                     type: string
                   backupClusterName:
                     description: |-
-                      The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had the name in this namespace, the one that existed at the target is used, or else the last one that was not declined. If that may have less history than an earlier one, the restore waits until you choose one.
+                      The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had the name in this namespace, the one that existed at the target is used, or else the last one that was not declined. If that may lack writes of an earlier one, the restore waits until you choose one.
 
                       The restore also waits if it cannot tell which cluster existed at the target. A declined cluster is used only if you ask for its UID, one of its backups or revisions, or a time before the first backup of the cluster that declined it.
                     maxLength: 48

@@ -86,7 +86,7 @@ spec:
             summary: "An upgrade of {{ $labels.namespace }}/{{ $labels.name }} has stopped."
             description: "The condition Progressing says why the upgrade stopped and what to change."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdupgradestopped{{ end }}"
-        - alert: EtcdBackupOverdue
+        - alert: EtcdBackupUnhealthy
           expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="BackupHealthy",status="False"}) == 1
           for: 5m
           labels:
@@ -94,7 +94,7 @@ spec:
           annotations:
             summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} need attention."
             description: "A recovery may fail or lose data. The condition BackupHealthy says since when and why."
-            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdbackupoverdue{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdbackupunhealthy{{ end }}"
         - alert: EtcdBackupUnknown
           expr: max by (namespace, name) (etcd_operator_cluster_problem{condition="BackupHealthy",status="Unknown"}) == 1
           for: 15m

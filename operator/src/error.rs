@@ -40,7 +40,7 @@ pub enum Error {
         "PersistentVolumeClaim {claim} is being deleted, and the backups on it will be lost as soon as the backup \
          sidecar's pod terminates: leave that pod alone, and keep the volume with `kubectl patch pv {volume} -p \
          '{{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}'`; then see \
-         docs/runbook.md#the-backup-volume-is-being-deleted"
+         docs/rare.md#the-backup-volume-is-being-deleted"
     )]
     BackupsGoing { claim: String, volume: String },
     #[error("{kind} {name} is missing; {remedy}")]

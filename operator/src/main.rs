@@ -16,7 +16,8 @@
 //!   order a request.
 //! - A restore *in place* replaces the data of a running cluster. Its *request* is an `EtcdRestore`. Its data is
 //!   *external* if it is from another cluster or location.
-//! - The *restore server* is a temporary backup sidecar for one restore. It reads the data that the cluster's own
+//! - The *restore server*, which users know as the restore reader, is a temporary backup sidecar for one restore.
+//!   It reads the data that the cluster's own
 //!   sidecar cannot serve: external data, another cluster's backups, or the copy of a running etcd.
 //! - In a *rebuild*, a new Cluster with `spec.restore.ifNoBackup` replaces a lost one of the same name. It decides by
 //!   the *survey*, the restore server's report on all that the stores hold under that name, for each UID.

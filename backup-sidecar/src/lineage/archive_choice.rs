@@ -82,7 +82,7 @@ impl ArchiveChoice<'_> {
             tracing::warn!(
                 target: LOG_TARGET,
                 "choosing the archive without the copy: {problem}; if the first store has lost its backups, \
-                 `latest` in the copy may be a history that a restore has undone"
+                 `latest` in the copy may be a timeline that a restore has undone"
             );
         };
         let (archive, copy) = chosen.inspect_err(warn).ok()?;

@@ -60,7 +60,7 @@ impl Review<'_> {
         let listed = earlier::reader(self.store, self.archive).inventory_of_backups().await;
         // A failed listing is only logged: while a history is unsettled, the next backup starts another review.
         let listed = listed
-            .inspect_err(|error| tracing::info!("cannot look for earlier histories: {error}"));
+            .inspect_err(|error| tracing::info!("cannot look for earlier timelines: {error}"));
         Box::pin(self.run(&mut listed.ok()?)).await
     }
 

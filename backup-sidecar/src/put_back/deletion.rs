@@ -34,7 +34,7 @@ pub(super) fn naming(args: &SelectionArgs) -> Result<Naming, Usage> {
     let namespace = args.objects.object_namespace.as_ref().filter(|_| names.is_empty());
     names.extend(namespace.map(|name| OsString::from(format!("namespace/{name}"))));
     if names.is_empty() || !names.iter().all(|name| is_object_name(&name.to_string_lossy())) {
-        let advice = "--deleted needs the names of objects, such as namespace/shop, or deploy/web -n shop. For a plain \
+        let advice = "--deleted needs the names of objects, such as namespace/shop, or deploy/web --object-namespace shop. For a plain \
                       key, find its deletion with `history KEY`, and pass the revision before it to --at without --deleted";
         return Err(Usage(advice.into()));
     }
@@ -253,7 +253,7 @@ impl<'a> Search<'a> {
                     }
                 };
                 bail!(
-                    "found no deletion of {name} up to {}{since}; check the name, -n and --etcd-prefix, or pass --at \
+                    "found no deletion of {name} up to {}{since}; check the name, --object-namespace and --etcd-prefix, or pass --at \
                      with a moment at which it existed",
                     self.latest.0
                 );
@@ -270,7 +270,7 @@ impl<'a> Search<'a> {
         if history(plan) != history(&self.latest.0) {
             return Some(format!(
                 "the last stored deletion of {name} is from before etcd was restored or replaced, so the objects \
-                 may be from a history that was undone"
+                 may be from a timeline that was undone"
             ));
         }
         let (from, to) = gap?;

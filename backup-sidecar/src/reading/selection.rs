@@ -19,7 +19,7 @@ use objects::{Named, Naming, ObjectArgs};
 const LONGEST_KEY: u64 = 16 << 20;
 
 pub(crate) const KEY_HELP: &str = "A key, as raw bytes or with the escapes that `keys` prints, such as \\xff and \\n. \
-     With -n or -A: Kubernetes objects, as TYPE or TYPE/NAME";
+     With --object-namespace or -A: Kubernetes objects, as TYPE or TYPE/NAME";
 pub(crate) const PREFIX_HELP: &str =
     "Select the keys with this prefix; '' selects all. Can be repeated";
 pub(crate) const KEY_FROM_HELP: &str = "Read a key from this file, byte for byte, if it is too long for an argument; \
@@ -96,7 +96,7 @@ impl SelectionArgs {
         }
         selected.keys.extend(self.key_from.as_deref().map(key_from).transpose()?);
         if self.is_empty() || selected.keys.iter().any(Vec::is_empty) {
-            let advice = "specify a key or --prefix; --prefix '' selects all keys, and -n NAMESPACE selects \
+            let advice = "specify a key or --prefix; --prefix '' selects all keys, and --object-namespace NAMESPACE selects \
                           Kubernetes objects";
             return Err(Usage(advice.into()).into());
         }

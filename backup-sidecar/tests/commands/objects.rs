@@ -88,7 +88,7 @@ async fn what_cannot_be_decoded_is_named_and_fails_the_command() {
         ("get secret/later -n shop -o json", "unknown field 99 in ."),
         ("get secret/d -n shop", "found no secret/d at revision 5"),
         ("get secret/db secret/d -n shop", "found no secret/d at revision 5"),
-        ("get secret/db", "pass -n NAMESPACE"),
+        ("get secret/db", "pass --object-namespace NAMESPACE"),
     ] {
         let run = scene.run(line).await;
         assert!(run.fails(1).contains(words) && run.stdout.is_empty(), "{line}: {run:?}");
@@ -111,11 +111,11 @@ async fn what_cannot_be_decoded_is_named_and_fails_the_command() {
 async fn a_wrong_name_is_a_usage_error_and_a_wrong_prefix_a_warning() {
     let scene = Scene::with(&[("/registry/secrets/shop/db", SECRET)]).await;
     for (line, words) in [
-        ("keys secrets", "pass -n NAMESPACE"),
+        ("keys secrets", "pass --object-namespace NAMESPACE"),
         ("keys secret db -n shop", r#"unknown resource type "db""#),
         ("keys /registry", "pass --prefix"),
         ("keys -A", "needs a type"),
-        ("keys secrets -A -n shop", "either -n or -A"),
+        ("keys secrets -A -n shop", "either --object-namespace or -A"),
         ("history -n shop --prefix /registry", "either keys or Kubernetes objects"),
         ("put-back /registry/secrets/shop/db -n shop --at 2", "invalid object name"),
         ("get", "specify one key"),

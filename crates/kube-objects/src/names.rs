@@ -24,7 +24,7 @@ pub enum NameError {
     #[error("invalid object name {0:?}; write TYPE or TYPE/NAME, such as secrets or secret/db")]
     Invalid(String),
     /// No namespace can have this name.
-    #[error("invalid namespace {0:?}; pass one name, such as -n shop")]
+    #[error("invalid namespace {0:?}; pass one name, such as shop")]
     InvalidNamespace(String),
     /// The type is not built in, and none of the added CRDs defines it.
     #[error(
@@ -36,7 +36,7 @@ pub enum NameError {
     #[error("several resource types are called {0:?}; write one of {1}")]
     Ambiguous(String, String),
     /// Objects of this type are in namespaces.
-    #[error("{0} are namespaced; pass -n NAMESPACE, or -A for all namespaces")]
+    #[error("{0} are namespaced; pass --object-namespace NAMESPACE, or -A for all namespaces")]
     NeedsNamespace(String),
 }
 

@@ -66,7 +66,7 @@ pub struct Args {
     #[arg(long, env = "BACKUP_SPREAD", default_value = "", value_name = "DURATION")]
     pub backup_spread: String,
 
-    /// HTTP proxy through which backup sidecars and restore servers reach buckets, such as
+    /// HTTP proxy through which backup sidecars and restore readers reach buckets, such as
     /// `http://proxy.example:3128`. etcd and local credential endpoints never use it. Changing this restarts those pods.
     #[arg(
         long,

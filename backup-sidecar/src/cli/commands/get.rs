@@ -72,7 +72,9 @@ pub(super) async fn run(args: GetArgs) -> anyhow::Result<()> {
         return by_key(&args, printer).await;
     }
     if args.key_from.is_some() {
-        return Err(Usage("--key-from names a key, so omit -n and -A".into()).into());
+        return Err(
+            Usage("--key-from names a key, so omit --object-namespace and -A".into()).into()
+        );
     }
     let naming = args.objects.naming(&args.key)?;
     let (plan, keyspace) = args.open().await?;
@@ -113,7 +115,8 @@ async fn by_key(args: &GetArgs, printer: Printer) -> anyhow::Result<()> {
         ([raw], _) => (raw.as_encoded_bytes(), parse_key(raw.as_encoded_bytes())),
         ([], Some(file)) => (&[][..], selection::key_from(file)?),
         _ => {
-            let advice = "specify one key, or Kubernetes objects with -n NAMESPACE or -A";
+            let advice =
+                "specify one key, or Kubernetes objects with --object-namespace NAMESPACE or -A";
             return Err(Usage(advice.into()).into());
         }
     };

@@ -78,7 +78,8 @@ pub(super) async fn run(args: UsageArgs) -> anyhow::Result<()> {
 
     report.warnings.extend(later);
     if report.found.group_count == 0 && report.all.bytes() > 0 {
-        let advice = "no key matches; check --prefix, --resource, -n and --etcd-prefix";
+        let advice =
+            "no key matches; check --prefix, --resource, --object-namespace and --etcd-prefix";
         report.warnings.push(advice.to_owned());
     }
     report.warnings.iter().for_each(output::warn);

@@ -96,7 +96,9 @@ impl ObjectArgs {
     /// One for each distinct prefix.
     pub fn all_names(&self) -> Result<Vec<Names>, Usage> {
         let namespaces = match (self.object_namespace.clone(), self.all_namespaces) {
-            (Some(_), true) => return Err(Usage("pass either -n or -A, not both".into())),
+            (Some(_), true) => {
+                return Err(Usage("pass either --object-namespace or -A, not both".into()));
+            }
             (Some(one), false) => Namespaces::One(one),
             (None, true) => Namespaces::All,
             (None, false) => Namespaces::Unspecified,
@@ -214,7 +216,7 @@ impl Named {
         let starts: Vec<_> = parts.map(|part| archive_reader::show_key(part.start())).collect();
         let or_key = if self.key.is_some() { "key or object " } else { "" };
         format!(
-            "found no {or_key}{} {when} (looked for {}); check the name, -n and --etcd-prefix",
+            "found no {or_key}{} {when} (looked for {}); check the name, --object-namespace and --etcd-prefix",
             archive_reader::show_key(self.text.as_bytes()),
             starts.join(" and "),
         )
@@ -237,5 +239,9 @@ impl Unmatched {
 /// What to add to a message about a missing key that may have been meant as an object.
 pub(crate) fn hint(key: &[u8]) -> &'static str {
     let may_be_a_name = key.first().is_some_and(u8::is_ascii_alphabetic);
-    if may_be_a_name { "; for Kubernetes objects, pass -n NAMESPACE or -A" } else { "" }
+    if may_be_a_name {
+        "; for Kubernetes objects, pass --object-namespace NAMESPACE or -A"
+    } else {
+        ""
+    }
 }

@@ -254,7 +254,7 @@ impl<'a> Survey<'a> {
             if let Some(other) = other
                 && let Err(error) = marker.write(other.keyed(), archive).await
             {
-                tracing::info!("only one store has the verdict on an earlier history: {error}");
+                tracing::info!("only one store has the verdict on an earlier timeline: {error}");
             }
         }
         problem

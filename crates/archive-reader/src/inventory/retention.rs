@@ -170,7 +170,7 @@ impl Inventory {
                 if need == Some(Need::Start) {
                     keep(verdict, "the change log begins with it");
                 } else if is_unwanted && awaiting_choice.contains(&backup.id) {
-                    keep(verdict, "it is the last of one of several histories");
+                    keep(verdict, "it is the last of one of several timelines");
                 } else if is_unwanted && (may_have_latest_data || need == Some(Need::UnreadBackup))
                 {
                     keep(verdict, "it cannot be read, and may still be needed");

@@ -256,7 +256,7 @@ pub fn divergence(backups: &[Arc<Backup>]) -> Option<String> {
     let (earlier, last) = diverged_backups(backups)?;
     let lineage = last.lineage.as_ref()?;
     Some(format!(
-        "etcd's data went back without a restore before {}, as when a volume is reverted. The earlier history is backup \
+        "etcd's data went back without a restore before {}, as when a volume is reverted. The earlier timeline is backup \
          {earlier} with the change log after it, and the present one is backup {}",
         lineage.began.start(),
         last.id

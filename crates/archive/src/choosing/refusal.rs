@@ -38,7 +38,7 @@ pub enum Refusal {
     },
     /// The revision is in several histories, for example before and after a restore that kept revisions.
     #[error(
-        "revision {wanted} was written twice, in different histories; choose one with --backup {one} or --backup \
+        "revision {wanted} was written twice, in different timelines; choose one with --backup {one} or --backup \
          {other}"
     )]
     Histories {

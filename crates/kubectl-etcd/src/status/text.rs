@@ -71,7 +71,7 @@ pub(super) fn range(
     if holes.is_empty() {
         return unbroken;
     }
-    format!("{unbroken}; earlier history has gaps, most recently {}", holes.join(", and "))
+    format!("{unbroken}; earlier times have gaps, most recently {}", holes.join(", and "))
 }
 
 /// The state of the copy. It reports no lag during its first round of copying.
@@ -114,7 +114,7 @@ mod tests {
         let unbroken = "any moment from 1970-01-01T00:00:20Z (30s ago) to now";
         assert_eq!(shown(&[]), unbroken);
         let gap = "from 1970-01-01T00:00:10Z to 1970-01-01T00:00:20Z";
-        let expected = format!("{unbroken}; earlier history has gaps, most recently {gap}");
+        let expected = format!("{unbroken}; earlier times have gaps, most recently {gap}");
         assert_eq!(shown(&[(at(10), at(20))]), expected);
     }
 }

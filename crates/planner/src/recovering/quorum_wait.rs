@@ -64,7 +64,7 @@ fn describe_outage(
             .then(|| format!(", which uses {}", resolve_command(&desired.cluster)));
         return format!(
             "{outage}; start the old members {}; if their data is gone, keep this Cluster and follow \
-             docs/runbook.md#the-old-members-were-deleted{}",
+             docs/rare.md#the-old-members-were-deleted{}",
             few(&old),
             command.unwrap_or_default()
         );

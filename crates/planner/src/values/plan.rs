@@ -64,8 +64,9 @@ impl Plan {
     /// Waits until a person has chosen which history is recovered.
     pub(crate) fn wait_for_history(phase: Phase, cluster: &ClusterName) -> Self {
         let command = resolve_command(cluster);
-        let message =
-            format!("{DIVERGED}, so the recovery waits for you to choose a history: run {command}");
+        let message = format!(
+            "{DIVERGED}, so the recovery waits for you to choose a timeline: run {command}"
+        );
         Self { awaits_history: true, ..Self::wait(phase, Requeue::Later, message) }
     }
 }

@@ -596,7 +596,7 @@ fn each_stage_of_a_recovery_that_needs_the_backups_waits_for_the_choice_of_a_his
         assert!(plan.awaits_history && plan.step.is_none(), "{}", plan.message);
         assert_eq!(
             plan.message,
-            "etcd's data went back without a restore, so the recovery waits for you to choose a history: run \
+            "etcd's data went back without a restore, so the recovery waits for you to choose a timeline: run \
              `kubectl etcd resolve orders -n prod`"
         );
     }

@@ -39,7 +39,7 @@ fn a_diverged_archive_is_planned_like_an_unknown_one(input: &Planned) -> TestCas
     prop_assert!(!message.contains("backup sidecar"), "{}", message);
     prop_assert_eq!(
         plan.awaits_history,
-        message.contains("choose a history: run `kubectl etcd resolve")
+        message.contains("choose a timeline: run `kubectl etcd resolve")
     );
     prop_assert!(!plan.awaits_history || plan.step.is_none() && plan.question.is_none());
     Ok(())

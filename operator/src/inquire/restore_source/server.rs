@@ -82,5 +82,5 @@ pub(super) async fn client_for(
 /// because the user may have removed the source of its query since.
 pub(super) async fn client(ctx: &BackupContext<'_>) -> Result<Arc<SidecarClient>, String> {
     let client = ctx.restore_server().await.map_err(|error| error.message())?;
-    client.ok_or_else(|| "the restore server is being created".into())
+    client.ok_or_else(|| "the restore reader is being created".into())
 }

@@ -15,12 +15,12 @@ use crate::sidecar::watch::SidecarReport;
 use crate::spec::question;
 
 /// Where the manual explains the choice.
-pub const RUNBOOK: &str = "docs/runbook.md#etcd-has-gone-back";
+pub const REPAIR: &str = "docs/rare.md#etcd-has-gone-back";
 
 /// Keeps the status small if the sidecar does not say which backups end the histories.
 const MOST_OFFERED: usize = 8;
 const PROBLEM: &str = "etcd's data went back without a restore, as when a volume is reverted, so the recovery \
-                       waits for you to choose a history";
+                       waits for you to choose a timeline";
 
 /// The archive for the planner, or what the user has to answer before a recovery may begin.
 pub fn narrow(

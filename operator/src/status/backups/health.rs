@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use super::case::deadline;
 use super::{change_log, proof};
-use crate::observe::backups::divergence::RUNBOOK;
+use crate::observe::backups::divergence::REPAIR;
 use crate::sidecar::state::BackupState;
 use crate::spec::backup::{Credentials, ValidatedBackup};
 
@@ -119,7 +119,7 @@ fn remedy(reason: Reason, backup: &ValidatedBackup) -> Option<String> {
             Some("raise the bucket's quota, or see docs/runbook.md#the-store-is-full".into())
         }
         (Reason::HistoryDiverged, ..) => {
-            Some(format!("restore the history that you want to keep: see {RUNBOOK}"))
+            Some(format!("restore the timeline that you want to keep: see {REPAIR}"))
         }
         _ => None,
     }

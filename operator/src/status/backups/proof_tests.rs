@@ -107,7 +107,7 @@ fn the_findings_of_the_sidecar_keep_their_reasons() {
         json!({"missingSecrets": [{"name": "kv-client-ca", "backup": "b-1", "since": at(0)}]});
     for (report, reason, words) in [
         (json!({"log": {"conflict": "two runs differ"}}), "LogConflict", "two runs differ"),
-        (json!({"protection": {"diverged": diverged}}), "HistoryDiverged", "runbook"),
+        (json!({"protection": {"diverged": diverged}}), "HistoryDiverged", "docs/rare.md"),
         (
             json!({"protection": {"evidence": missing}}),
             "SecretsNotSaved",

@@ -88,7 +88,7 @@ impl Concern {
             Self::Corruption => &["alarm CORRUPT"],
             Self::ClientsMustRestart => &["must be restarted"],
             Self::IgnoredUid => &["ETCD_BACKUP_UID"],
-            Self::OtherDeletion => &["older version", "history that was undone", "are not stored"],
+            Self::OtherDeletion => &["older version", "timeline that was undone", "are not stored"],
             Self::VanishedKeys => &["most keys have vanished"],
             Self::UnknownOwners => &["cannot read the owners"],
             Self::LeasedKeys

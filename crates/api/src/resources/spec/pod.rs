@@ -70,7 +70,7 @@ pub struct PodPolicy {
 
     /// Tolerations of the pods.
     ///
-    /// The backup sidecar and the restore server tolerate node.kubernetes.io/unreachable for 5 seconds, and
+    /// The backup sidecar and the restore reader tolerate node.kubernetes.io/unreachable for 5 seconds, and
     /// node.kubernetes.io/not-ready for 30. A toleration that names such a key replaces that, and also applies to members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
@@ -98,7 +98,7 @@ pub struct PodPolicy {
     )]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
 
-    /// PriorityClass of the members, the backup sidecar and the restore server. Default: the cluster's default class.
+    /// PriorityClass of the members, the backup sidecar and the restore reader. Default: the cluster's default class.
     ///
     /// The last two run without it if Kubernetes refuses it for them, or if members need its quota. To try again,
     /// remove the annotation etcd.coreos.com/priority-class-refused from their Deployment.

@@ -16,7 +16,7 @@ use crate::resources::rules;
 pub struct RestorePolicy {
     /// The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had
     /// the name in this namespace, the one that existed at the target is used, or else the last one that was not
-    /// declined. If that may have less history than an earlier one, the restore waits until you choose one.
+    /// declined. If that may lack writes of an earlier one, the restore waits until you choose one.
     ///
     /// The restore also waits if it cannot tell which cluster existed at the target. A declined cluster is used only if
     /// you ask for its UID, one of its backups or revisions, or a time before the first backup of the cluster that

@@ -458,7 +458,7 @@ fn a_reverted_volume_is_a_divergence_until_it_is_accepted_or_the_earlier_history
         let message = found(&[&first, &abandoned, &reverted, &present]).unwrap();
         for part in [
             format!("before {}", reverted.id.start()),
-            format!("earlier history is backup {}", abandoned.id),
+            format!("earlier timeline is backup {}", abandoned.id),
             format!("present one is backup {}", present.id),
         ] {
             assert!(message.contains(&part), "{message}");

@@ -24,7 +24,7 @@ pub enum Error {
     },
     /// Two pieces hold different changes.
     #[error(
-        "{piece} of the change log belongs to a different history than the piece before it, which ends at revision \
+        "{piece} of the change log belongs to a different timeline than the piece before it, which ends at revision \
          {revision}; choose that revision, or one within a single run"
     )]
     OtherHistory {

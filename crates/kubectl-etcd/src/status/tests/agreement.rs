@@ -128,7 +128,7 @@ proptest! {
         prop_assert!(!is_down || is_unserved && condition(READY).unwrap().status != TRUE);
         prop_assert!(!is_unserved || alerts.contains("EtcdClusterDown"));
         // So is a risk to the backups.
-        let backups_fail = alerts.contains("EtcdBackupOverdue") || alerts.contains("EtcdBackupUnknown");
+        let backups_fail = alerts.contains("EtcdBackupUnhealthy") || alerts.contains("EtcdBackupUnknown");
         prop_assert_eq!(backups_fail, condition("BackupHealthy").is_some());
         prop_assert!(!backups_fail || !verdict.data.starts_with("protected"));
     }

@@ -92,7 +92,7 @@ impl<'a> StartFacts<'a> {
     pub(super) fn decide(&self) -> StartDecision<'a> {
         // A store that is missing from the survey may hold the only data, so nothing can be decided.
         if self.survey.stores.len() != self.stores.len() {
-            let why = "the restore server has not listed every store: check that its image is of the operator's release";
+            let why = "the restore reader has not listed every store: check that its image is of the operator's release";
             return StartDecision::Blocked(why.to_owned().into());
         }
         if source::is_declined(self.cluster) {

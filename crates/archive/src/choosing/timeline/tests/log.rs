@@ -312,7 +312,7 @@ async fn a_log_with_another_chain_than_the_manifest_names_leads_nowhere() {
         match rebuild(file, size, &pieces.through(joint), 4, Options::default(), new) {
             Ok(_) => assert!(fits),
             Err(error) => {
-                assert!(!fits && error.to_string().contains("different history"), "{error}");
+                assert!(!fits && error.to_string().contains("different timeline"), "{error}");
             }
         }
     }

@@ -68,7 +68,7 @@ proptest! {
         }
         // Another run with the very same changes.
         let lost = with(write(run(2), 100, &all, 3)[at].clone());
-        prop_assert!(lost.contains("different history"), "{}", lost);
+        prop_assert!(lost.contains("different timeline"), "{}", lost);
     }
 
     #[test]
