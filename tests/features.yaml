@@ -13,8 +13,7 @@
 - area: installation
   code: [operator/src/process]
   features:
-    the README's first cluster: readme::a_cluster_starts_as_the_readme_shows
-    the quickstart: readme::a_cluster_is_lost_and_comes_back_as_the_quickstart_shows
+    the README and the quickstart: readme::a_mistake_is_undone_and_a_cluster_comes_back_as_the_readme_and_the_quickstart_show
     an operator for one namespace: operator::an_operator_of_one_namespace_uses_its_default_bucket_and_is_left_alone
     leader election: operator::killed_at_ten_random_moments_the_operator_continues
     status without an operator: operator::killed_at_ten_random_moments_the_operator_continues

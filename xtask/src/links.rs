@@ -51,3 +51,15 @@ fn every_link_leads_to_an_existing_page_and_section() {
     assert!(count > 200, "only {count} links were found");
     assert!(broken.is_empty(), "{broken:#?}");
 }
+
+/// Nobody reads that page from top to bottom.
+#[test]
+fn something_links_to_every_rare_case() {
+    let root = workspace();
+    let page = fs::read_to_string(root.join("docs/rare.md")).unwrap();
+    let others = files(&root.join("docs")).into_iter();
+    let others: String = others.filter_map(|file| fs::read_to_string(file).ok()).collect();
+    let sections = prose(&page).filter(|line| line.starts_with("## ")).map(anchor);
+    let orphans: Vec<_> = sections.filter(|it| !others.contains(&format!("#{it})"))).collect();
+    assert!(orphans.is_empty(), "link to these, or delete them: {orphans:?}");
+}

@@ -24,6 +24,8 @@ mod kube_schema;
 #[cfg(test)]
 mod links;
 mod manifests;
+#[cfg(test)]
+mod manual_size;
 mod names;
 mod page;
 mod previous_release;

@@ -8,10 +8,10 @@ use crate::shell::{Shell, commands};
 const README: &str = include_str!("../../../README.md");
 const QUICKSTART: &str = include_str!("../../../docs/quickstart.md");
 const INSTALL: &str = include_str!("../../../deploy/install.yaml");
-const EXAMPLE: &str = include_str!("../../../deploy/examples/cluster.yaml");
 
 const GO_BACK: &str = "kubectl etcd restore kv --at '10m ago'";
-const RECOVERED_KEYS: &str = "farewell\ngoodbye\ngreeting\nhello\n";
+const RECOVERED_KEYS: &str =
+    "/shop/apples\n3\n/shop/pears\n5\nfarewell\ngoodbye\ngreeting\nhello\n";
 
 /// The language and the text of each code block.
 fn blocks(page: &str) -> impl Iterator<Item = (&str, &str)> {
@@ -35,60 +35,42 @@ async fn replay(sandbox: &Sandbox, shell: &Shell, session: Vec<(&str, &str)>) ->
     Ok(())
 }
 
-/// The blocks that follow the README's Cluster in its section. Fails unless that Cluster is the one that they apply.
-fn first_session() -> Result<Vec<(&'static str, &'static str)>> {
-    let section = README.split("\n## ").find(|it| it.starts_with("A first cluster\n"));
-    let section = section.context("the README has no first cluster")?;
-    let mut shown = blocks(section).skip_while(|(language, _)| *language != "yaml");
-    let (_, manifest) = shown.next().context("the README shows no Cluster")?;
-    let applied = EXAMPLE.lines().skip_while(|line| line.starts_with('#'));
-    ensure!(manifest.lines().eq(applied), "the README's Cluster differs from cluster.yaml");
-
-    let session: Vec<_> = shown.collect();
-    let text: String = session.iter().map(|(_, text)| *text).collect();
-    let apply = "$ kubectl apply -f deploy/examples/cluster.yaml\n";
-    ensure!(text.starts_with(apply), "the README does not apply cluster.yaml");
-    Ok(session)
-}
-
 /// The cluster is only seconds old, so this previews the README's restore with a later time. The log of an idle etcd
 /// may not have reached that time.
 async fn preview_going_back(sandbox: &Sandbox, shell: &Shell) -> Result<()> {
     ensure!(README.contains(GO_BACK), "the README does not show how to go back");
-    let write = "$ kubectl etcd ctl example -- put greeting hello\nOK";
-    let read = "$ kubectl etcd get example greeting\nhello";
-    shell.replay(sandbox, &format!("{write}\n{read}")).await?;
     let line = GO_BACK.replace(" kv ", " example ").replace("10m", "1s");
     let output = shell.run(&format!("{line} --allow-inexact --dry-run")).await?;
     sandbox.say(&output);
     Ok(())
 }
 
-/// Lines that build images are left out. The shared operator is deployed already, so its manifests are only checked.
-#[tokio::test]
-async fn a_cluster_starts_as_the_readme_shows() -> Result<()> {
-    Sandbox::run("readme", async |sandbox| {
-        let shell = Shell::new(sandbox).await?;
-        for line in commands(README, "A first cluster")?.lines() {
-            if let Some(file) = line.strip_prefix("kubectl apply --server-side -f ") {
-                let check = "kubectl apply --server-side --dry-run=server --force-conflicts -f";
-                shell.run(&format!("{check} {file}")).await?;
-            } else {
-                let image = line.split(' ').find(|word| word.contains("etcd-operator:"));
-                let named = format!("image: {}\n", image.context("no image is named")?);
-                ensure!(INSTALL.contains(&named), "install.yaml has another image than {line}");
-            }
+/// Nothing is built. The shared operator is deployed already, so its manifests are only checked.
+async fn check_installation(shell: &Shell) -> Result<()> {
+    for line in commands(README, "Try it")?.lines() {
+        if let Some(file) = line.strip_prefix("kubectl apply --server-side -f ") {
+            let check = "kubectl apply --server-side --dry-run=server --force-conflicts -f";
+            shell.run(&format!("{check} {file}")).await?;
+        } else if let Some(folder) = line.strip_prefix("cargo install --locked --path ") {
+            shell.run(&format!("grep -x 'name = \"kubectl-etcd\"' {folder}/Cargo.toml")).await?;
+        } else {
+            let image = line.split(' ').find(|word| word.contains("etcd-operator:"));
+            let named = format!("image: {}\n", image.context("no image is named")?);
+            ensure!(INSTALL.contains(&named), "install.yaml has another image than {line}");
         }
-        replay(sandbox, &shell, first_session()?).await?;
-        preview_going_back(sandbox, &shell).await
-    })
-    .await
+    }
+    Ok(())
 }
 
 #[tokio::test]
-async fn a_cluster_is_lost_and_comes_back_as_the_quickstart_shows() -> Result<()> {
-    Sandbox::run("quickstart", async |sandbox| {
+async fn a_mistake_is_undone_and_a_cluster_comes_back_as_the_readme_and_the_quickstart_show()
+-> Result<()> {
+    Sandbox::run("readme", async |sandbox| {
         let shell = Shell::new(sandbox).await?;
+        check_installation(&shell).await?;
+        let session = blocks(README).filter(|(language, _)| *language == "console");
+        replay(sandbox, &shell, session.collect()).await?;
+        preview_going_back(sandbox, &shell).await?;
         ensure!(QUICKSTART.contains(RECOVERED_KEYS), "nothing is read");
         replay(sandbox, &shell, blocks(QUICKSTART).collect()).await
     })
