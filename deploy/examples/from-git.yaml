@@ -45,7 +45,7 @@ spec:
     encryption:
       # Not a valid key: no backup is taken until you replace it.
       escrow: [age1REPLACE-WITH-THE-PUBLIC-KEY-THAT-AGE-KEYGEN-HAS-PRINTED---]
-      # Clients keep their certificates and passwords if the cluster is rebuilt from the bucket.
+      # Clients' certificates and passwords stay valid if the cluster is rebuilt from the bucket.
       includeSecrets: true
     # Recommended: a copy in another account, or object lock on the first bucket.
     # copy:
