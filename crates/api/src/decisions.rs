@@ -4,6 +4,7 @@ pub mod export_command;
 pub mod progress;
 pub mod rebuild;
 pub mod recoverability;
+#[cfg(feature = "crd")]
 pub mod render;
 pub mod restored_spec;
 pub mod selection;

@@ -61,7 +61,10 @@ pub(super) fn compiling() -> Vec<(&'static str, Command)> {
     let mut fuzz = cargo(&["check", "--manifest-path", "tests/fuzz/Cargo.toml", "--locked"]);
     let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     fuzz.args(["--no-default-features", "--target-dir"]).arg(target).env_remove(WRAPPER.0);
-    lints().into_iter().chain([("fuzz targets", fuzz)]).collect()
+    // `cargo install` of the sidecar or of restore-init does not enable the workspace's features.
+    let mut api = cargo(&["check", "--locked", "--package=api"]);
+    api.env_remove(WRAPPER.0);
+    lints().into_iter().chain([("fuzz targets", fuzz), ("api without its CRDs", api)]).collect()
 }
 
 fn lints() -> [(&'static str, Command); 2] {

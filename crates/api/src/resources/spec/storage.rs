@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::VolumeResourceRequirements;
+#[cfg(feature = "crd")]
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::resources::rules;
 
 /// The smallest default size of a volume.
+#[cfg(feature = "crd")]
 const DEFAULT_GIBIBYTES: u64 = 10;
 
 /// Volumes for the members' data.
@@ -63,6 +65,7 @@ impl StoragePolicy {
     }
 
     /// The same volumes as a template. `quota` is etcd's, in bytes.
+    #[cfg(feature = "crd")]
     pub(crate) fn spelled_out(mut self, quota: u64) -> Self {
         if self.enabled == Some(false) {
             return Self::disabled();

@@ -53,6 +53,7 @@ impl TlsPolicy {
     }
 
     /// The same policy, which names the source of its certificates.
+    #[cfg(feature = "crd")]
     pub(crate) fn spelled_out(self) -> Self {
         if self.enabled == Some(false) {
             return Self::disabled();
