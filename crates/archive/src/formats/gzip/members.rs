@@ -3,16 +3,19 @@
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::header::{self, HEADER};
+use super::inflation;
 use crate::base::pool::Pool;
 
 /// The longest member that is kept in memory. Our members have at most 1 MiB of raw bytes.
 const LONGEST: usize = 5 << 20;
+/// The most bytes of other gzip data in one piece. At most 4 MiB come out of them, as out of a member.
+const STEP: usize = 4 << 10;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Piece {
-    /// A complete member with its length in the header.
+    /// A complete member with its length in the header, which is small enough to be decompressed at once.
     Member(Bytes),
-    /// Other gzip data, in pieces of any size. After the first such piece all others are of this kind.
+    /// Other gzip data. After the first such piece all others are of this kind.
     Other(Bytes),
 }
 
@@ -21,7 +24,7 @@ pub(super) enum Piece {
 pub(super) struct Members {
     part: BytesMut,
     pool: Pool,
-    /// Set after the first member without its length in the header.
+    /// Set at the first member of another kind, or at the end of the input.
     is_other: bool,
 }
 
@@ -40,27 +43,27 @@ impl Members {
             if self.part.len() < HEADER {
                 return None;
             }
-            match header::length(&self.part).filter(|length| *length <= LONGEST) {
-                Some(length) if length <= self.part.len() => {
-                    // Splitting it off would need new memory for the next bytes, which costs more than a copy.
-                    let mut member = self.pool.take();
-                    member.clear();
-                    member.extend_from_slice(self.part.get(..length)?);
-                    self.part.advance(length);
-                    return Some(Piece::Member(self.pool.lend(member)));
-                }
-                Some(_) => return None,
-                None => self.is_other = true,
+            if let Some(length) = header::length(&self.part).filter(|length| *length <= LONGEST)
+                && let bytes = self.part.get(..length)?
+                && inflation::fits(bytes)
+            {
+                // Splitting it off would need new memory for the next bytes, which costs more than a copy.
+                let mut member = self.pool.take();
+                member.clear();
+                member.extend_from_slice(bytes);
+                self.part.advance(length);
+                return Some(Piece::Member(self.pool.lend(member)));
             }
+            self.is_other = true;
         }
-        self.rest()
+        let step = self.part.split_to(self.part.len().min(STEP)).freeze();
+        (!step.is_empty()).then_some(Piece::Other(step))
     }
 
-    /// The remaining bytes after the end of the input.
-    pub(super) fn rest(&mut self) -> Option<Piece> {
+    /// Ends the input, after all complete pieces were taken. Returns whether bytes are left for [`Self::next`].
+    pub(super) fn end(&mut self) -> bool {
         self.is_other = true;
-        let rest = std::mem::take(&mut self.part).freeze();
-        (!rest.is_empty()).then_some(Piece::Other(rest))
+        !self.part.is_empty()
     }
 }
 
@@ -71,7 +74,8 @@ mod tests {
     fn member(byte: u8, length: usize) -> Vec<u8> {
         let mut member = Vec::new();
         header::begin(&mut member);
-        member.extend(vec![byte; length]);
+        member.extend(vec![byte; length - 4]);
+        member.extend([byte, 0, 0, 0]);
         header::set_length(&mut member);
         member
     }
@@ -82,7 +86,8 @@ mod tests {
             members.push(bytes);
             pieces.extend(std::iter::from_fn(|| members.next()));
         }
-        pieces.extend(members.rest());
+        members.end();
+        pieces.extend(std::iter::from_fn(|| members.next()));
         pieces
     }
 
@@ -107,7 +112,11 @@ mod tests {
     fn what_is_cut_short_or_too_long_is_left_to_a_reader_of_any_gzip() {
         let short = member(1, 100)[..119].to_vec();
         assert_eq!(cut(&short, 50), [Piece::Other(short.into())]);
-        let long = member(1, LONGEST);
-        assert_eq!(cut(&long, long.len()), [Piece::Other(long.into())]);
+        let mut inflating = member(1, 2 * STEP);
+        *inflating.last_mut().unwrap() = 1;
+        for bytes in [member(1, LONGEST), inflating] {
+            let steps = bytes.chunks(STEP).map(|step| Piece::Other(step.to_vec().into()));
+            assert!(steps.eq(cut(&bytes, bytes.len())));
+        }
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::{
     decoder::{Chunks, Decoder, broken},
-    inflation::{self, Inflation, Threads},
+    inflation::{Inflation, Threads},
     members::{Members, Piece},
 };
 use crate::{base::pool::Pool, error::Result};
@@ -64,41 +64,46 @@ impl<S: FnMut(Bytes) -> Result<()>> Unpacker<S> {
 
     /// Decompresses the next bytes. After an error the unpacker cannot be used any more.
     pub fn push(&mut self, bytes: &[u8]) -> Result<()> {
-        self.members.push(bytes);
-        while let Some(piece) = self.members.next() {
-            self.take(piece)?;
-        }
+        self.add(bytes);
+        while self.step()? {}
         Ok(())
+    }
+
+    /// Only keeps the bytes, for a caller whose sink must not get much at once. It then calls [`Self::step`].
+    pub(crate) fn add(&mut self, bytes: &[u8]) {
+        self.members.push(bytes);
+    }
+
+    /// Decompresses a few MiB at most. Returns false if more bytes are needed.
+    pub(crate) fn step(&mut self) -> Result<bool> {
+        match self.members.next() {
+            Some(Piece::Member(member)) => {
+                while self.inflation.is_full() {
+                    self.one()?;
+                }
+                self.inflation.begin(member);
+            }
+            Some(Piece::Other(bytes)) => self.other()?.push(&bytes)?,
+            None => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Says that the bytes which [`Self::step`] needs will not come. Returns whether there are more steps.
+    pub(crate) fn end(&mut self) -> bool {
+        self.members.end()
     }
 
     /// To be called after the last bytes. Gives the rest to the sink.
     pub fn finish(mut self) -> Result<()> {
-        if let Some(rest) = self.members.rest() {
-            self.take(rest)?;
-        }
+        self.end();
+        while self.step()? {}
         self.drain()?;
         match self.out {
             Out::Other(decoder) => decoder.finish(),
             Out::Members(_, true) => Ok(()),
             Out::Members(..) | Out::Nowhere => Err(broken(&self.what, "it is empty")),
         }
-    }
-
-    fn take(&mut self, piece: Piece) -> Result<()> {
-        match piece {
-            Piece::Member(member) if inflation::fits(&member) && !self.is_other() => {
-                while self.inflation.is_full() {
-                    self.one()?;
-                }
-                self.inflation.begin(member);
-                Ok(())
-            }
-            Piece::Member(bytes) | Piece::Other(bytes) => self.other()?.push(&bytes),
-        }
-    }
-
-    fn is_other(&self) -> bool {
-        matches!(self.out, Out::Other(_))
     }
 
     /// The decoder for other gzip data. Earlier members go to the sink first.

@@ -15,8 +15,6 @@ use crate::{
 
 /// The maximum uncompressed size of a piece. This program writes 64 MiB, but a single revision may be larger.
 const LARGEST: u64 = 256 << 20;
-/// Compressed bytes that are decoded at once: at most 4 MiB come out of them.
-const STEP: usize = 4 << 10;
 /// Compressed bytes that are read at once.
 const READ_SIZE: usize = 64 << 10;
 
@@ -95,15 +93,17 @@ impl<R: Read> Source<R> {
     /// Decodes some more; false at the end.
     fn decode(&mut self) -> Result<bool> {
         let Some(unpacker) = &mut self.unpacker else { return Ok(false) };
+        if unpacker.step()? {
+            return Ok(true);
+        }
         let read = self.compressed.fill_buf().map_err(|error| Error::Other {
             what: format!("reading {}", self.what),
             detail: error.to_string(),
         })?;
-        if let Some(step) = read.chunks(STEP).next() {
-            let length = step.len();
-            unpacker.push(step)?;
+        if let length @ 1.. = read.len() {
+            unpacker.add(read);
             self.compressed.consume(length);
-        } else if let Some(unpacker) = self.unpacker.take() {
+        } else if let Some(unpacker) = self.unpacker.take_if(|unpacker| !unpacker.end()) {
             unpacker.finish()?;
         }
         Ok(true)
@@ -141,5 +141,31 @@ impl<R: Read> Source<R> {
 impl<R> fmt::Debug for Source<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Source({})", self.what)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use flate2::{Compression, GzBuilder};
+
+    use super::*;
+    use crate::formats::gzip::CHUNK;
+
+    #[test]
+    fn a_forged_member_is_not_decompressed_at_once() {
+        // Our header, with room for the member's length.
+        let builder = GzBuilder::new().extra(*b"EB\x04\0\0\0\0\0");
+        let mut gzip = builder.write(Vec::new(), Compression::default());
+        gzip.write_all(&vec![0; 32 << 20]).unwrap();
+        let mut member = gzip.finish().unwrap();
+        let whole = u32::try_from(member.len()).unwrap();
+        for announced in [whole, whole + 1] {
+            member[16..20].copy_from_slice(&announced.to_le_bytes());
+            let mut source = Source::new("plum", &member[..], Threads::One, Buffers::default());
+            assert_eq!(source.peek(1).unwrap()[0], 0);
+            assert!(source.decoded.try_iter().count() * CHUNK <= 5 << 20);
+        }
     }
 }
