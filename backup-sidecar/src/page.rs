@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context;
-use archive_reader::Reader;
+use archive_reader::{Reader, Scratch};
 use encryption::AtRest;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
@@ -92,7 +92,10 @@ async fn serve(args: UiArgs, at_rest: AtRest) -> anyhow::Result<()> {
     reader.later_notes().await.iter().for_each(output::warn);
     // A sidecar without a change log has no writable folder, and needs none to show its backups.
     let scratch = temporary_folder();
-    let path = scratch.as_ref().map(|it| it.path().to_owned()).map_err(|it| format!("{it:#}"));
+    let path = scratch
+        .as_ref()
+        .map(|it| Scratch::new(it.path().to_owned()))
+        .map_err(|it| format!("{it:#}"));
     let answers = Arc::new(Answers::new(
         reader,
         undo,

@@ -2,13 +2,14 @@
 //!
 //! Each question lists the store again, because the sidecar merges the pieces of its log every few minutes.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
 use archive::formats::layout::{ArchivePath, OUTSIDE_KUBERNETES};
 use archive::listing::catalogue::Listed;
-use archive_reader::{Backup, Burst, Catalog, KeyQuestion, Point, Reader, Target, parse_key};
+use archive_reader::{
+    Backup, Burst, Catalog, KeyQuestion, Point, Reader, Scratch, Target, parse_key,
+};
 use encryption::AtRest;
 use kube_objects::Names;
 use serde_json::{Value, json};
@@ -42,7 +43,7 @@ pub(super) struct Answers {
     /// One for each --etcd-prefix.
     names: Vec<Names>,
     /// A folder for temporary files, or why there is none.
-    scratch: Result<PathBuf, String>,
+    scratch: Result<Scratch, String>,
     counting: Counting,
     measuring: Measuring,
     readers: Semaphore,
@@ -55,7 +56,7 @@ impl Answers {
         cluster: Option<String>,
         at_rest: AtRest,
         names: Vec<Names>,
-        scratch: Result<PathBuf, String>,
+        scratch: Result<Scratch, String>,
     ) -> Self {
         let (counting, readers) = (Counting::default(), Semaphore::new(READERS));
         let measuring = Measuring::new(names.clone());
@@ -68,7 +69,7 @@ impl Answers {
 
     /// Counts the log for as long as the page is served.
     pub async fn count(&self) {
-        self.counting.run(&self.reader, self.scratch.as_deref()).await;
+        self.counting.run(&self.reader, self.scratch.as_ref()).await;
     }
 
     pub async fn overview(&self) -> anyhow::Result<Value> {
@@ -170,7 +171,9 @@ impl Answers {
         };
         let backup = query.get("backup")?;
         let _turn = self.readers.acquire().await?;
-        Ok(json!(self.measuring.report(&self.reader, backup, question, self.scratch()?).await?))
+        Ok(json!(
+            self.measuring.report(&self.reader, backup, question, self.scratch()?.path()).await?
+        ))
     }
 
     pub async fn commands(&self, query: &Query) -> anyhow::Result<Value> {
@@ -209,8 +212,8 @@ impl Answers {
         Ok(json!({"object": object, "putBack": put_back, "restore": undo.restore(cluster, at)}))
     }
 
-    fn scratch(&self) -> anyhow::Result<&Path> {
-        self.scratch.as_deref().map_err(|problem| anyhow!(problem.clone()))
+    fn scratch(&self) -> anyhow::Result<&Scratch> {
+        self.scratch.as_ref().map_err(|problem| anyhow!(problem.clone()))
     }
 }
 

@@ -1,11 +1,10 @@
 //! Counts the change log in the background, so that the page can draw what is known so far.
 
 use std::ops::Range;
-use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
-use archive_reader::{Activity, Outline, Reader, Span};
+use archive_reader::{Activity, Outline, Reader, Scratch, Span};
 use tokio::sync::watch;
 
 #[derive(Default)]
@@ -43,7 +42,7 @@ impl Counting {
     }
 
     /// Never returns.
-    pub async fn run(&self, reader: &Reader, scratch: Result<&Path, &String>) {
+    pub async fn run(&self, reader: &Reader, scratch: Result<&Scratch, &String>) {
         let next = |counts: &Counts| {
             let span = counts.activity.next_uncounted().filter(|_| counts.problem.is_none())?;
             Some((counts.outline.clone()?, span.clone(), counts.activity.grain()))

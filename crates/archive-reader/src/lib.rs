@@ -107,6 +107,7 @@ pub use queries::history::Event;
 pub use queries::keyspace::{KeyRow, Keyspace, Rows};
 pub use queries::outline::{Outline, Point, Span};
 pub use queries::prefixes::{ChangedKeys, KeyGroup, KeyQuestion, Tally};
+pub use queries::scratch::Scratch;
 pub use queries::usage::groups::{ByName, ByPrefix, SizeGroup, SizeGroups};
 pub use queries::usage::sizes::Sizes;
 pub use queries::usage::{KeySizes, Totals};

@@ -12,6 +12,7 @@ pub(crate) mod keyspace;
 pub(crate) mod outline;
 pub(crate) mod prefixes;
 mod scan;
+pub(crate) mod scratch;
 mod succession_sample;
 pub(crate) mod usage;
 pub(crate) mod value_hasher;

@@ -8,8 +8,6 @@ pub(crate) mod by_folder;
 #[cfg(test)]
 mod tests;
 
-use std::path::Path;
-
 use jiff::Timestamp;
 use snapshot::Record;
 
@@ -20,6 +18,7 @@ use super::outline::{Outline, Span};
 use super::scan::Wanted;
 use crate::base::error::Result;
 use crate::listing::reader::Reader;
+use crate::queries::scratch::Scratch;
 
 /// A second stands out if it has this many times the usual changes.
 const SPIKE: u64 = 4;
@@ -48,12 +47,12 @@ struct Lane {
 }
 
 impl Reader {
-    /// The bursts of deletions in `spans`, which are in order. `scratch` is a folder for temporary files.
+    /// The bursts of deletions in `spans`, which are in order.
     pub async fn deletions(
         &self,
         outline: &Outline,
         spans: &[Span],
-        scratch: &Path,
+        scratch: &Scratch,
     ) -> Result<Vec<Burst>> {
         let mut bursts = Bursts::default();
         for span in spans {

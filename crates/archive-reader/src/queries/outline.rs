@@ -4,25 +4,27 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::path::Path;
 
 use archive::choosing::moment::Moment;
 use archive::choosing::timeline::{Choice, Timeline};
 use archive::formats::layout::ArchivePath;
 use archive::formats::log::{self, Run, Step};
 use archive::formats::manifest::EtcdId;
+use archive::restoring::pieces::Pieces;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use snapshot::Record;
 
 use super::history::{logged, runs};
-use super::scan::{Damage, Wanted};
+use super::scan::{Damage, Scan, Wanted, steps};
 use crate::base::cluster_name::one_cluster;
 use crate::base::error::{Error, Result, blocking};
 use crate::inventory::catalog::Catalog;
 use crate::listing::reader::Reader;
 use crate::planning::inherited::Bounded;
 use crate::planning::restore_plan::Target;
+use crate::queries::scratch::Scratch;
+use crate::restoring::database::log_error;
 use crate::sources::Row;
 
 /// The backups and change logs of one cluster name. No piece is read for it.
@@ -151,13 +153,13 @@ impl Reader {
         Ok(Target::new((!is_clear).then_some(backup), moment))
     }
 
-    /// Calls `add` on another thread with each wanted change in a span. `scratch` is a folder for temporary files.
+    /// Calls `add` on another thread with each wanted change in a span.
     pub(super) async fn fold<T: Send + 'static>(
         &self,
         outline: &Outline,
         span: &Span,
         wanted: Wanted,
-        scratch: &Path,
+        scratch: &Scratch,
         mut state: T,
         add: fn(&mut T, Record, Timestamp),
     ) -> Result<(T, Vec<Damage>)> {
@@ -165,14 +167,24 @@ impl Reader {
         if !history.has(&revisions) {
             return Err(expired());
         }
-        let folder = tempfile::tempdir_in(scratch).map_err(Error::temporary)?;
-        let History { archive, etcd, .. } = history;
-        let pieces = self.scan(archive, *etcd, history.runs(), revisions, folder.path()).await?;
+        let folder = tempfile::tempdir_in(scratch.path()).map_err(Error::temporary)?;
+        let steps = steps(history.runs(), &revisions);
+        let (own, all, into) = (scratch.clone(), steps.clone(), folder.path().to_owned());
+        let missing = blocking(move || own.lend(all, &into)).await?;
+        let log = self.source.log(&history.archive);
+        let pieces = Pieces::download(&*log, missing.clone(), folder.path(), history.etcd);
+        let downloaded =
+            Scan { pieces: pieces.await.map_err(log_error)?, steps, wanted: revisions };
+        let scratch = scratch.clone();
         blocking(move || {
-            let damaged = pieces.run(&wanted, |record, time| {
+            let damaged = downloaded.run(&wanted, |record, time| {
                 add(&mut state, record, time);
                 Ok(())
             })?;
+            // The store may get a repaired piece.
+            if damaged.is_empty() {
+                scratch.keep(&missing, folder.path());
+            }
             Ok((state, damaged))
         })
         .await?

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use snapshot::Record;
@@ -14,6 +13,7 @@ use crate::base::error::{Error, Result, blocking};
 use crate::base::external_sort::Sorter;
 use crate::base::key::show_key;
 use crate::listing::reader::Reader;
+use crate::queries::scratch::Scratch;
 
 /// The bytes of the groups that are counted in memory. Then they move to a temporary file.
 const BUDGET: usize = 8 << 20;
@@ -74,13 +74,13 @@ pub struct KeyGroup {
 }
 
 impl Reader {
-    /// Groups the changes in `spans`, which are in order. `scratch` is a folder for temporary files.
+    /// Groups the changes in `spans`, which are in order.
     pub async fn changed_keys(
         &self,
         outline: &Outline,
         spans: &[Span],
         question: KeyQuestion,
-        scratch: &Path,
+        scratch: &Scratch,
     ) -> Result<ChangedKeys> {
         let wanted = Wanted::below(question.prefix.clone());
         let mut groups = Groups { question, ..Groups::default() };

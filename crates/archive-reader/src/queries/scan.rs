@@ -71,7 +71,8 @@ impl Reader {
     }
 }
 
-fn steps(runs: &[Run], wanted: &RangeInclusive<u64>) -> Vec<Step> {
+/// The pieces with these revisions, and with the marks that date them.
+pub(super) fn steps(runs: &[Run], wanted: &RangeInclusive<u64>) -> Vec<Step> {
     let (first, last) = (*wanted.start(), *wanted.end());
     let mut steps = log::path(runs, first.saturating_sub(1), last).unwrap_or_default();
     // The mark of a piece's last changes is in the next piece, which may have nothing else.
@@ -93,9 +94,9 @@ fn steps(runs: &[Run], wanted: &RangeInclusive<u64>) -> Vec<Step> {
 
 /// Downloaded pieces, in order.
 pub(super) struct Scan {
-    pieces: Pieces,
-    steps: Vec<Step>,
-    wanted: RangeInclusive<u64>,
+    pub pieces: Pieces,
+    pub steps: Vec<Step>,
+    pub wanted: RangeInclusive<u64>,
 }
 
 /// The time of the first mark at each revision.

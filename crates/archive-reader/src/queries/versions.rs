@@ -1,7 +1,6 @@
 //! The logged changes of one key, and its value at a revision.
 
 use std::collections::VecDeque;
-use std::path::Path;
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -14,6 +13,7 @@ use super::scan::Wanted;
 use crate::base::error::{Error, Result, blocking};
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::{RestorePlan, Target};
+use crate::queries::scratch::Scratch;
 use crate::restoring::database::destination::Destination;
 
 /// The versions that are returned on each side of a point. A leader election writes its key every two seconds.
@@ -48,14 +48,14 @@ pub struct Version {
 }
 
 impl Reader {
-    /// The changes of a key in `spans`, which are in order. `scratch` is a folder for temporary files.
+    /// The changes of a key in `spans`, which are in order.
     pub async fn versions(
         &self,
         outline: &Outline,
         spans: &[Span],
         key: &[u8],
         around: &Point,
-        scratch: &Path,
+        scratch: &Scratch,
     ) -> Result<Versions> {
         let (mut window, mut stretch) = (Window::new(around.clone()), None);
         for span in spans {
@@ -78,7 +78,7 @@ impl Reader {
         outline: &Outline,
         key: &[u8],
         point: &Point,
-        scratch: &Path,
+        scratch: &Scratch,
     ) -> Result<Option<Vec<u8>>> {
         let (history, revision) = (outline.history(&point.history)?, point.revision);
         let mut found = self.last_logged(outline, history, key, [revision; 2], scratch).await?;
@@ -102,7 +102,7 @@ impl Reader {
         history: &History,
         key: &[u8],
         [first, last]: [u64; 2],
-        scratch: &Path,
+        scratch: &Scratch,
     ) -> Result<Option<Record>> {
         let span = Span { history: history.name.clone(), revisions: first..=last, since: first };
         if first > last || !history.has(&span.revisions) {
@@ -125,9 +125,9 @@ impl Reader {
         mut plan: RestorePlan,
         key: &[u8],
         revision: u64,
-        scratch: &Path,
+        scratch: &Scratch,
     ) -> Result<Option<Record>> {
-        let folder = tempfile::tempdir_in(scratch).map_err(Error::temporary)?;
+        let folder = tempfile::tempdir_in(scratch.path()).map_err(Error::temporary)?;
         let to = Destination { pins: false, ..Destination::new(folder.path(), true, &|_, _| {}) };
         let file = self.write_database(&mut plan, &to).await?;
         let selection = Wanted::key(key, true).selection;

@@ -198,7 +198,8 @@ impl Pieces {
     }
 }
 
-fn path(folder: &Path, step: &Step) -> PathBuf {
+/// The file of a downloaded piece.
+pub fn path(folder: &Path, step: &Step) -> PathBuf {
     folder.join(format!("{}-{}", step.run, step.piece))
 }
 

@@ -203,8 +203,11 @@ impl Store for Files {
     }
 
     async fn get(&self, key: &Key, span: Span) -> Result<Reading> {
-        self.check_root().await?;
-        self.objects.get(key, span).await
+        let reading = self.objects.get(key, span).await;
+        if reading.is_err() {
+            self.check_root().await?;
+        }
+        reading
     }
 
     async fn head(&self, key: &Key) -> Result<Entry> {

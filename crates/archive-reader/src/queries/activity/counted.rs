@@ -1,7 +1,6 @@
 //! Reads one span of the change log, and counts its writes and deletes.
 
 use std::collections::HashSet;
-use std::path::Path;
 
 use jiff::Timestamp;
 use snapshot::Record;
@@ -11,6 +10,7 @@ use crate::listing::reader::Reader;
 use crate::queries::key_filter::{KeyFilter, hash};
 use crate::queries::outline::{Outline, Span, revision_count};
 use crate::queries::scan::{Damage, Wanted};
+use crate::queries::scratch::Scratch;
 
 /// The keys with leases that are remembered, in about 2 MB.
 pub(super) const MOST_LEASED: usize = 200_000;
@@ -40,13 +40,13 @@ pub(super) struct GrainCounts {
 
 impl Reader {
     /// Reads a span for [`Activity::add`](crate::Activity::add). `grain` is
-    /// [`Activity::grain`](crate::Activity::grain), and `scratch` a folder for temporary files.
+    /// [`Activity::grain`](crate::Activity::grain).
     pub async fn count(
         &self,
         outline: &Outline,
         span: &Span,
         grain: i64,
-        scratch: &Path,
+        scratch: &Scratch,
     ) -> Result<Counted> {
         let (all, empty) = (Wanted::below(Vec::new()), Counted::new(span.clone(), grain));
         let add = |counted: &mut Counted, record: Record, time| counted.add(&record, time);
