@@ -19,9 +19,11 @@ mod silence;
 mod sink;
 mod store;
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context, anyhow, bail};
 use api::decisions::restored_spec;
-use api::names::objects;
+use api::names::{annotations, objects};
 use api::resources::spec::{BackupPolicy, RestorePolicy, RestoreTarget};
 use archive::formats::layout::OUTSIDE_KUBERNETES;
 use archive_reader::{RestorePlan, printable};
@@ -177,13 +179,7 @@ fn build(
         if args.trust_store {
             notes.extend(fields_to_review(&spec));
         }
-        manifests.add_cluster(spec);
-        // Without `--at` or with `--at latest`, the user wants the latest data, so the operator should report any later
-        // revision that it finds. A user who names a revision, a time or a backup has chosen the data. Production
-        // always has later data than its rehearsal.
-        if !is_rehearsal && args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
-            manifests.mark_as_latest(plan.revision);
-        }
+        manifests.add_cluster(spec, &cluster_annotations(args, plan));
     } else if saved.and_then(SavedConfig::permanent_restore).is_some() {
         // Only Secrets are exported, and the saved `spec.restore` has `ifNoBackup`.
         notes.push(format!(
@@ -195,6 +191,20 @@ fn build(
     }
     notes.extend(store_note);
     Ok(manifests)
+}
+
+/// What the operator must know about the rebuild. A rehearsal has no tool, and production always has later data.
+fn cluster_annotations(args: &ExportArgs, plan: &RestorePlan) -> BTreeMap<&'static str, String> {
+    let mut all = BTreeMap::new();
+    if args.rehearse_in.is_none() {
+        // A user who names a revision, a time or a backup has chosen the data. Otherwise the operator reports any later
+        // revision that it finds.
+        if args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
+            all.insert(annotations::LATEST_REVISION, plan.revision.to_string());
+        }
+        all.extend(args.managed_by.clone().map(|tool| (annotations::HAND_OVER_TO, tool)));
+    }
+    all
 }
 
 /// The error for a backup without a spec. `by_hand` says how to restore it with a manifest of the user's.

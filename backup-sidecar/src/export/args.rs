@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::decisions::export_command::NOTED_KEY_ID;
+use api::decisions::export_command::{NOTED_KEY_ID, TOOLS};
 use archive::formats::layout::BackupId;
 use archive_reader::{Target, input};
 use encryption::KeyId;
@@ -58,6 +58,10 @@ pub(crate) struct ExportArgs {
     /// forged the result, so this needs --output, and you must review that file
     #[arg(long, conflicts_with = "key_id")]
     pub(super) trust_store: bool,
+
+    /// The tool that will take the Cluster back. The operator makes it the manager of the fields that kubectl applies
+    #[arg(long, value_name = "TOOL", value_parser = TOOLS)]
+    pub(super) managed_by: Option<String>,
 
     /// Leave out the Cluster, because Git or Helm owns it
     #[arg(long)]

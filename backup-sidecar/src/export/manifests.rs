@@ -3,7 +3,9 @@
 //! Each object is built anew instead of being copied from the store, so a forged backup cannot add other kinds of
 //! objects.
 
-use api::names::{annotations, labels};
+use std::collections::BTreeMap;
+
+use api::names::labels;
 use api::sidecar_protocol::attachments;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Map, Value, json};
@@ -61,28 +63,19 @@ impl Manifests {
         );
     }
 
-    pub(super) fn add_cluster(&mut self, spec: Value) {
+    pub(super) fn add_cluster(&mut self, spec: Value, annotations: &BTreeMap<&str, String>) {
+        let metadata = if annotations.is_empty() {
+            json!({"name": self.cluster})
+        } else {
+            json!({"name": self.cluster, "annotations": annotations})
+        };
         let fields = [
             ("apiVersion", "etcd.coreos.com/v1beta1".into()),
             ("kind", "Cluster".into()),
-            ("metadata", json!({"name": self.cluster})),
+            ("metadata", metadata),
             ("spec", spec),
         ];
         self.add(fields.into_iter().collect());
-    }
-
-    /// Annotates the Cluster to say that `revision` in its `spec.restore` stands for "the latest data", and is not the
-    /// user's choice. The operator then reports any later data that it finds.
-    pub(super) fn mark_as_latest(&mut self, revision: u64) {
-        let cluster = self
-            .objects
-            .iter_mut()
-            .find(|object| object.get("kind").is_some_and(|kind| kind == "Cluster"));
-        if let Some(Value::Object(metadata)) = cluster.and_then(|object| object.get_mut("metadata"))
-        {
-            let latest = json!({annotations::LATEST_REVISION: revision.to_string()});
-            metadata.insert("annotations".to_owned(), latest);
-        }
     }
 
     /// Adds an object to the namespace. A spec may name one Secret for several purposes, so a second Secret of the same

@@ -7,7 +7,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use api::decisions::export_command::ExportCommand;
+use api::decisions::export_command::{AFTER_REVIEW, ExportCommand};
 use api::init_protocol::drill;
 use archive::formats::manifest::{Manifest, Reason};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -156,9 +156,8 @@ async fn the_copy_and_the_escrow_key_give_the_cluster_and_its_secrets() {
     let far = Archive::on(&server, "far").await;
     let backup = site.take_from(&site.log, &far, "u-1").await;
     let (escrow_key, id) = (site.escrow_key.to_str().unwrap(), site.key_id());
-    let run =
-        export(&far, &["--escrow-key", escrow_key, "--key-id", &id, "--with-store-credentials"])
-            .await;
+    let more = ["--with-store-credentials", "--managed-by=helm"];
+    let run = export(&far, &[["--escrow-key", escrow_key], ["--key-id", &id], more].concat()).await;
     let all = objects(&run);
     let expected = ["shop", "far-credentials", "kv-client-ca", "kv-root", "kv-backup-key", "kv"];
     assert_eq!(names(&all), expected);
@@ -175,6 +174,9 @@ async fn the_copy_and_the_escrow_key_give_the_cluster_and_its_secrets() {
         "keepRevisions": false,
     });
     assert_eq!(all[5]["spec"], wanted);
+    let annotations =
+        json!({"etcd.coreos.com/latest-revision": "2", "etcd.coreos.com/hand-over-to": "helm"});
+    assert_eq!(all[5]["metadata"]["annotations"], annotations);
     assert!(run.stderr.starts_with("shop/kv: revision 2 as of "), "{run:?}");
     assert_eq!(run.stderr.matches("revision 2 ").count(), 1, "{run:?}");
     let notes = [": ServiceAccount etcd\n", "volume kv-pvc", "is stopped", "remove spec.restore"];
@@ -199,7 +201,7 @@ fn the_manual_shows_the_command_that_the_plugin_and_the_operator_print() {
         let printed = command.line(&serde_json::from_value(policy).unwrap(), drill::COPY).unwrap();
         assert!(words.join(" ").contains(&printed), "{printed}");
     }
-    assert!(MANUAL.contains(&command.after_review()));
+    assert!(MANUAL.contains(AFTER_REVIEW));
 }
 
 #[tokio::test]

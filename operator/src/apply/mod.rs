@@ -12,6 +12,7 @@ pub mod dry_run;
 pub mod end_members;
 pub mod fault_points;
 pub mod foreign_data;
+pub mod hand_over;
 pub mod image_pull;
 pub mod joining;
 pub mod leave_adopted;

@@ -69,9 +69,9 @@ async fn rebuilt(sandbox: &Sandbox) -> Result<Site<'_>> {
     forecasts(sandbox, "kv", &[("Kubernetes", "Rebuild")]).await?;
 
     site.run(&format!("echo '{SIZE}' {APPLY} --field-manager=helm")).await?;
-    let pipe = site.noted_pipe_for_helm().await?;
+    let noted = site.noted_command().await?;
     site.lose().await?;
-    let said = site.run(&format!("{noted} --allow-running-source {pipe}")).await?;
+    let said = site.run(&format!("{noted} --allow-running-source {APPLY}")).await?;
     ensure!(said.contains(&format!("revision {revision} ")), "another revision: {said}");
     clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await?;
     site.run(&site.steps(MANUAL, "After the rebuild")?).await?;

@@ -11,6 +11,11 @@ const DEFAULT_BUCKET: &str = "BUCKET";
 
 /// Where the manifests of unencrypted backups go. Nothing proves who wrote those, so the user reviews them first.
 const REVIEWED_FILE: &str = "rebuild.yaml";
+/// What follows the line of unencrypted backups.
+pub const AFTER_REVIEW: &str = "kubectl apply --server-side -f rebuild.yaml";
+/// The tools that apply a Cluster on the server side, by the names of their field managers.
+pub const TOOLS: [&str; 4] =
+    ["helm", "argocd-controller", "helm-controller", "kustomize-controller"];
 
 /// What the command is for.
 #[derive(Clone, Copy, Debug, Default)]
@@ -25,8 +30,8 @@ pub struct ExportCommand<'a> {
     pub key_id: Option<&'a str>,
     /// Leaves out the Cluster and the store's credentials, because they already exist.
     pub is_secrets_only: bool,
-    /// The tool that has applied the Cluster. If kubectl owned its fields instead, that tool could not change them.
-    pub field_manager: Option<&'a str>,
+    /// The one of [`TOOLS`] that has applied the Cluster.
+    pub managed_by: Option<&'a str>,
 }
 
 impl ExportCommand<'_> {
@@ -46,6 +51,7 @@ impl ExportCommand<'_> {
                 export.extend(["--escrow-key", "escrow.txt", "--key-id", id]);
             }
         }
+        export.extend(self.managed_by.into_iter().flat_map(|tool| ["--managed-by", tool]));
         if self.is_secrets_only {
             export.push("--secrets-only");
         } else if has_credentials {
@@ -53,20 +59,10 @@ impl ExportCommand<'_> {
         }
         let export = shlex::try_join(export).ok()?;
         Some(if policy.encryption.is_some() {
-            format!("{export} | {}", self.apply("-"))
+            format!("{export} | kubectl apply --server-side -f -")
         } else {
             format!("{export} --output {REVIEWED_FILE}")
         })
-    }
-
-    /// What follows the line of unencrypted backups.
-    pub fn after_review(&self) -> String {
-        self.apply(REVIEWED_FILE)
-    }
-
-    fn apply(&self, file: &str) -> String {
-        let manager = self.field_manager.map_or_default(|it| format!(" --field-manager={it}"));
-        format!("kubectl apply --server-side -f {file}{manager}")
     }
 }
 

@@ -206,6 +206,9 @@ pub const COPY_WITHOUT_FREEZE: &str = "etcd.coreos.com/copy-without-freeze";
 /// the user has not asked for the past.
 pub const LATEST_REVISION: &str = "etcd.coreos.com/latest-revision";
 
+/// On a `Cluster`, set by `export`: the field manager that gets kubectl's fields. The operator then removes it.
+pub const HAND_OVER_TO: &str = "etcd.coreos.com/hand-over-to";
+
 /// On a `Cluster`, set by users: the ID of the backup that a recovery starts from if the store has two histories.
 pub const RECOVER_FROM: &str = "etcd.coreos.com/recover-from";
 

@@ -1,6 +1,6 @@
 //! What to keep outside Kubernetes: the ID of the backup key, and the command that rebuilds the cluster.
 
-use api::decisions::export_command::ExportCommand;
+use api::decisions::export_command::{AFTER_REVIEW, ExportCommand, TOOLS};
 use api::decisions::rebuild::Site::{Inside, Outside, Unknown};
 use api::decisions::rebuild::sites;
 use api::init_protocol::drill::{COPY, FIRST};
@@ -11,16 +11,12 @@ use kube::ResourceExt;
 
 use super::text::Fact;
 
-/// The tools that apply a Cluster on the server side, by the names of their field managers.
-const TOOLS: [&str; 4] = ["helm", "argocd-controller", "helm-controller", "kustomize-controller"];
-
 /// With encryption, nothing until the sidecar has reported its key.
 pub(super) fn facts(cluster: &Cluster, status: &ClusterStatus) -> Vec<Fact> {
     let command = command(cluster, status);
     let Some(encryption) = cluster.spec.backup.as_ref().and_then(|it| it.encryption.as_ref())
     else {
-        let apply = ExportCommand { field_manager: tool(cluster), ..ExportCommand::default() };
-        let next = format!("then review that file, and run: {}", apply.after_review());
+        let next = format!("then review that file, and run: {AFTER_REVIEW}");
         return command.map_or_default(|command| vec![("Rebuild", command), ("", next)]);
     };
     let Some(id) = key_id(status) else { return Vec::new() };
@@ -59,7 +55,7 @@ pub(super) fn command(cluster: &Cluster, status: &ClusterStatus) -> Option<Strin
         namespace: &cluster.namespace()?,
         cluster: &cluster.name_any(),
         key_id: key_id(status),
-        field_manager: tool(cluster),
+        managed_by: tool(cluster),
         ..ExportCommand::default()
     };
     command.line(policy, store)

@@ -304,19 +304,17 @@ Rebuild      etcd-backup-sidecar export --store s3://far --namespace shop --clus
 
 #[test]
 fn an_unencrypted_cluster_with_a_bucket_shows_a_command_that_keeps_its_field_manager() {
-    for (manager, operation, flag) in [
-        ("helm", "Apply", " --field-manager=helm"),
-        ("helm", "Update", ""),
-        ("kubectl", "Apply", ""),
-    ] {
+    for (manager, operation, flag) in
+        [("helm", "Apply", " --managed-by helm"), ("helm", "Update", ""), ("kubectl", "Apply", "")]
+    {
         let shown = screen(&changed(&cluster(&[]), |it| {
             it["metadata"]["managedFields"] = json!([{"manager": manager, "operation": operation}]);
             it["spec"]["backup"] = json!({"s3": {"bucket": "far"}});
         }));
         let expected = format!(
             "
-Rebuild      etcd-backup-sidecar export --store s3://far --namespace shop --cluster kv --trust-store --output rebuild.yaml
-             then review that file, and run: kubectl apply --server-side -f rebuild.yaml{flag}
+Rebuild      etcd-backup-sidecar export --store s3://far --namespace shop --cluster kv --trust-store{flag} --output rebuild.yaml
+             then review that file, and run: kubectl apply --server-side -f rebuild.yaml
 "
         );
         assert_has(&shown, &[&expected]);

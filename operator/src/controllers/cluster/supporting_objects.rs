@@ -3,7 +3,7 @@
 use planner::Phase;
 
 use crate::apply::restore_server::RestoreServer;
-use crate::apply::{foreign_data, image_pull, objects, pod_metadata, volume_sizes};
+use crate::apply::{foreign_data, hand_over, image_pull, objects, pod_metadata, volume_sizes};
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context};
@@ -43,7 +43,8 @@ pub async fn apply(decided: &Decision, ctx: &Context, history: &mut History) -> 
     let pulled = pull_image(decided, ctx, history).await;
     let applied =
         objects::apply_all(&ctx.client, &ctx.caches, &decided.cluster, &decided.current).await;
-    applied.and(pulled).and(labelled).and(volumes).and(kept).and(metadata)
+    let handed = Box::pin(hand_over::follow_annotation(&ctx.client, object)).await;
+    applied.and(pulled).and(labelled).and(volumes).and(kept).and(metadata).and(handed)
 }
 
 /// Creates and deletes the pod that pulls the next member's image, and remembers if Kubernetes refuses it.

@@ -30,18 +30,20 @@ async fn helm_upgrades_a_rebuilt_cluster_although_it_was_installed_too_early() -
         keys::fill(&cluster.client().await?, "fill/").await?;
         site.put_and_copy(&cluster).await?;
         let clients = Clients::of(sandbox, &cluster).await?;
-        let (noted, pipe) = (site.noted_command().await?, site.noted_pipe_for_helm().await?);
+        let noted = site.noted_command().await?;
 
         site.lose().await?;
         site.run(&format!("kubectl create namespace {}", sandbox.namespace())).await?;
         tests::scenario::production::create_credentials(sandbox).await?;
         release.run(&INSTALL.replace(" --wait", "")).await?;
-        Box::pin(rebuild_with_second_tries(&site, &noted, &pipe)).await?;
+        Box::pin(rebuild_with_second_tries(&site, &noted)).await?;
         clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await?;
 
+        release.take_back().await?;
+        release.take_back().await?;
+        // kubectl owns the rebuilt Secret.
         release.values["auth"]["rbac"]["rootPassword"] = "quince".into();
-        release.take_back().await?;
-        release.take_back().await?;
+        release.run(&format!("{INSTALL} --force-conflicts")).await?;
         release.changes_and_removes_values().await?;
         let template = "-o=go-template={{.data.password | base64decode}}";
         let password = sandbox.kubectl(&["get", "secret", "kv-root", template], "").await?;
@@ -55,14 +57,14 @@ async fn helm_upgrades_a_rebuilt_cluster_although_it_was_installed_too_early() -
     .await
 }
 
-async fn rebuild_with_second_tries(site: &Site<'_>, noted: &str, pipe: &str) -> Result<()> {
+async fn rebuild_with_second_tries(site: &Site<'_>, noted: &str) -> Result<()> {
     let checks = site.steps(MANUAL, "After the rebuild")?;
     let waiting = site.sandbox.existing_cluster("kv").await?;
     site.sandbox.offers(&waiting, "start-empty").await?;
     ensure!(waiting.pods().await?.is_empty(), "an empty cluster was started");
 
     site.run("kubectl delete clusters.etcd/kv secret/kv-root").await?;
-    let command = format!("{noted} --allow-running-source {pipe}");
+    let command = format!("{noted} --allow-running-source {APPLY}");
     site.run(&format!("{command}\n{command}")).await?;
     site.run(&checks).await.map(drop)
 }

@@ -136,16 +136,6 @@ impl<'a> Site<'a> {
         .await
     }
 
-    /// The rest of that command, which names Helm as the field manager.
-    pub(super) async fn noted_pipe_for_helm(&self) -> Result<String> {
-        let (status, pipe) = (
-            self.sandbox.plugin(&["status", "kv"]).await?,
-            format!("{APPLY} --field-manager=helm"),
-        );
-        ensure!(status.contains(&format!("{pipe}\n")), "{status}");
-        Ok(pipe)
-    }
-
     /// Deletes the namespace with all that it holds. Nothing gets the time to take a final backup.
     pub(super) async fn lose(&self) -> Result<()> {
         let name = self.sandbox.namespace();

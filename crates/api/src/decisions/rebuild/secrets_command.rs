@@ -13,6 +13,6 @@ pub fn secrets_command(
 ) -> Option<String> {
     policy.encryption.as_ref()?;
     let (uid, key_id) = (Some(uid), Some(NOTED_KEY_ID));
-    ExportCommand { namespace, cluster, uid, key_id, is_secrets_only: true, field_manager: None }
+    ExportCommand { namespace, cluster, uid, key_id, is_secrets_only: true, managed_by: None }
         .line(policy, store)
 }
