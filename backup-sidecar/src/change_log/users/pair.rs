@@ -110,6 +110,8 @@ impl Pair {
             // A reverted disk has a lower revision. After a change, the backup may instead be newer than the last poll.
             Some(stored) if self.changed.is_none() => stored != live.auth.revision,
             Some(stored) => stored < live.auth.revision,
+            // Nothing shows which users it has.
+            None if backup.auth_enabled => true,
             // A manifest has that revision only with authentication.
             None => self.changed.is_some_and(|it| it.as_second() > backup.started.as_second()),
         };
@@ -232,5 +234,12 @@ mod tests {
         let old = backup(0, Auth { revision: 3, enabled: true });
         let live = Auth { revision: 4, enabled: true };
         assert_eq!(poll(&mut Pair::default(), live, &old, 900), (true, Some(at(1))));
+    }
+
+    #[tokio::test]
+    async fn a_backup_with_passwords_but_without_their_revision_is_replaced() {
+        let auth = Auth { revision: 3, enabled: true };
+        let unknown = Manifest { auth_revision: Field::default(), ..backup(0, auth) };
+        assert!(poll(&mut Pair::default(), auth, &unknown, 900).0);
     }
 }
