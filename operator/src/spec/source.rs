@@ -164,6 +164,12 @@ pub fn needs_comparison(cluster: &Cluster) -> bool {
         && !origin::is_acknowledged(cluster)
 }
 
+/// Whether a rebuild runs `export`. One from Git needs it only for the key of encrypted backups.
+pub fn rebuilds_by_command(cluster: &Cluster) -> bool {
+    let is_encrypted = cluster.effective_spec().backup.is_some_and(|it| it.encryption.is_some());
+    is_encrypted || if_no_backup(cluster).is_none()
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};

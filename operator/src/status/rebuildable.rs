@@ -12,9 +12,9 @@ use api::decisions::recoverability::{Facts, gaps_in_stores};
 use api::decisions::render::Draft;
 use api::names::condition::{LATER_DATA, REBUILDABLE, status::TRUE};
 use api::names::reason::Reason;
-use api::resources::ClusterSpec;
 use api::resources::spec::{IfNoBackup, PlainClients};
 use api::resources::status::{ClusterStatus, Problem};
+use api::resources::{Cluster, ClusterSpec};
 use api::sidecar_protocol::{Check, CheckResults, Report, StoreState, StoredBackup};
 
 use crate::observe::backups::bucket_sites::Sites;
@@ -46,7 +46,7 @@ pub fn find(
     }
     let (spec, policy) = (cluster.effective_spec(), source::if_no_backup(cluster));
     let listed = backups.seen.backups.as_ref().map(|list| list.backups.as_slice());
-    let reads_copy = reads_copy(&spec, sites.unwrap_or_default());
+    let reads_copy = reads_copy(cluster, sites.unwrap_or_default());
     let why_unproven = doubt_in_status(after, reads_copy);
     // A restart of the operator must not change the status.
     let is_starting = (listed.is_none() || later.is_pending) && !is_just_declined(cluster);
@@ -97,14 +97,10 @@ pub fn find(
     );
 }
 
-/// Only encrypted backups have a rebuild command.
-fn has_command(spec: &ClusterSpec) -> bool {
-    spec.backup.as_ref().is_some_and(|policy| policy.encryption.is_some())
-}
-
 /// The rebuild command prefers the copy, unless that is lost with this Kubernetes.
-fn reads_copy(spec: &ClusterSpec, sites @ [_, copy]: Sites) -> bool {
-    needs_copy(sites) || has_command(spec) && copy.is_some_and(|site| site != Site::Inside)
+fn reads_copy(cluster: &Cluster, sites @ [_, copy]: Sites) -> bool {
+    needs_copy(sites)
+        || source::rebuilds_by_command(cluster) && copy.is_some_and(|site| site != Site::Inside)
 }
 
 fn doubt_in_status(after: &ClusterStatus, reads_copy: bool) -> Option<&'static str> {

@@ -31,11 +31,10 @@ pub struct LaterData {
 }
 
 impl LaterData {
-    /// What keeps a rebuild from restoring the running cluster. Only encrypted backups have a rebuild command.
+    /// What keeps a rebuild from restoring the running cluster.
     pub fn obstacles(&self, cluster: &Cluster) -> Option<&[Data]> {
-        let has_command = cluster.effective_spec().backup.is_some_and(|it| it.encryption.is_some());
-        let is_only_from_git = source::if_no_backup(cluster).is_some() && !has_command;
-        if is_only_from_git { self.other_data.as_deref() } else { self.export_obstacles.as_deref() }
+        let by_command = source::rebuilds_by_command(cluster);
+        if by_command { self.export_obstacles.as_deref() } else { self.other_data.as_deref() }
     }
 }
 

@@ -325,6 +325,8 @@ fn the_command_needs_the_key_and_the_spec_in_the_store_that_it_reads() {
         let mut found = Found { sites, ..Found::healthy() };
         found.copy(copied);
         found.says_of(&current, status, "");
+        let unencrypted = json!({"size": 1, "backup": {"s3": {"bucket": "b"}}});
+        found.says_of(&state(&unencrypted, &json!({})), status, "");
     }
 }
 
