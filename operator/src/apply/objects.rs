@@ -27,7 +27,7 @@ use crate::k8s::watches::Caches;
 use crate::observe::state::{ClusterState, without_service_labels};
 use crate::resources::owner::is_garbage;
 use crate::resources::{disruption_budget, services};
-use crate::spec::Effective;
+use crate::spec::{Effective, origin};
 
 /// Applies these objects. The client Service exists only once the cluster has served, because from
 /// then on its data counts.
@@ -45,7 +45,7 @@ pub async fn apply_all(
     let named = apply_one(client, services, cluster, headless).await;
     let budget = disruption_budget::disruption_budget(cluster, current.voters());
     let kept = apply_one(client, budgets, cluster, budget).await;
-    let reached = if current.observed.record.served {
+    let reached = if current.observed.record.served && !origin::is_start_unread(&current.cluster) {
         let wanted = services::client_service(cluster);
         let ended = end_load_balancer(client, services, cluster, &wanted).await;
         ended.and(apply_one(client, services, cluster, wanted).await)

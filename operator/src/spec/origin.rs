@@ -69,6 +69,11 @@ pub fn start(cluster: &Cluster) -> Start {
     Start::With(Box::new(origin))
 }
 
+/// Whether clients must wait, because their writes would hide how old the volumes are that the cluster has taken over.
+pub fn is_start_unread(cluster: &Cluster) -> bool {
+    is_comparing(cluster) && start(cluster) == Start::NotYet
+}
+
 /// Whether the user has asked for particular data, and not for the newest.
 pub(super) fn is_chosen(restore: &RestorePolicy) -> bool {
     let has_uid = restore.location.as_ref().is_some_and(|location| location.uid.is_some());

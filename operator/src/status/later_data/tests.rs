@@ -174,6 +174,7 @@ fn volumes_are_compared_by_their_first_revision() {
     assert_eq!(start(&cluster), Start::NotYet);
     for revision in [None, Some(2), Some(40)] {
         reconcile_at(&mut cluster, revision, &LaterData::default());
+        assert_eq!(origin::is_start_unread(&cluster), revision.is_none(), "clients wait for it");
     }
     let origin = origin_of(&cluster).unwrap();
     assert_eq!((origin.cluster_uid.as_deref(), origin.revision), (Some("old"), 2));
