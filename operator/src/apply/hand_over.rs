@@ -6,6 +6,8 @@
 use api::decisions::export_command::TOOLS;
 use api::names::annotations::HAND_OVER_TO;
 use api::resources::Cluster;
+use api::sidecar_protocol::attachments::SavedSecret;
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::{Client, ResourceExt};
 use serde_json::json;
@@ -26,6 +28,15 @@ pub async fn follow_annotation(client: &Client, cached: &Cluster) -> Result<(), 
     let stored = clusters.get(&cached.name_any(), "reading the field managers").await?;
     let Some(cluster) = &stored else { return Ok(()) };
     let Some(tool) = tool(cluster) else { return Ok(()) };
+    // The chart `etcd` creates this Secret too.
+    let secrets = Objects::<Secret>::in_namespace_of(client, cluster);
+    if let Some(name) = SavedSecret::Root.name(&cluster.name_any(), &cluster.spec)
+        && let Some(secret) = secrets.get(&name, "reading the field managers").await?
+    {
+        let managers = handed_over(secret.managed_fields().to_vec(), tool);
+        let change = json!({"metadata": {"managedFields": managers}});
+        secrets.patch_unchanged(&secret, change, "handing over kubectl's fields").await?;
+    }
     let managers = handed_over(cluster.managed_fields().to_vec(), tool);
     let change =
         json!({"metadata": {"annotations": {HAND_OVER_TO: null}, "managedFields": managers}});
@@ -36,7 +47,7 @@ fn tool(cluster: &Cluster) -> Option<&str> {
     cluster.annotations().get(HAND_OVER_TO).map(String::as_str).filter(|it| TOOLS.contains(it))
 }
 
-/// A tool that has already applied the Cluster keeps just its own fields. The others then stay, without a manager.
+/// A tool that has already applied the object keeps just its own fields. The others then stay, without a manager.
 fn handed_over(mut entries: Vec<ManagedFieldsEntry>, tool: &str) -> Vec<ManagedFieldsEntry> {
     let is_applied_by = |entry: &ManagedFieldsEntry, manager: &str| {
         entry.manager.as_deref() == Some(manager) && entry.operation.as_deref() == Some("Apply")

@@ -39,11 +39,9 @@ async fn helm_upgrades_a_rebuilt_cluster_although_it_was_installed_too_early() -
         Box::pin(rebuild_with_second_tries(&site, &noted)).await?;
         clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await?;
 
-        release.take_back().await?;
-        release.take_back().await?;
-        // kubectl owns the rebuilt Secret.
         release.values["auth"]["rbac"]["rootPassword"] = "quince".into();
-        release.run(&format!("{INSTALL} --force-conflicts")).await?;
+        release.take_back().await?;
+        release.take_back().await?;
         release.changes_and_removes_values().await?;
         let template = "-o=go-template={{.data.password | base64decode}}";
         let password = sandbox.kubectl(&["get", "secret", "kv-root", template], "").await?;
