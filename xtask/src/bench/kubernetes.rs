@@ -4,8 +4,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use ::tests::localkube::layout::MOST_NODES;
-use ::tests::localkube::programs::Etcd;
-use ::tests::localkube::{self, LocalKube};
+use ::tests::localkube::programs::{self, Etcd};
+use ::tests::localkube::{self, LocalKube, age};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, bail};
 use kube::Client;
@@ -42,6 +42,9 @@ async fn run_inside(
     was_up: Option<&LocalKube>,
     progress: &Progress,
 ) -> Result<()> {
+    // The local Kubernetes has no network.
+    programs::seaweedfs(progress).await?;
+    age::install(progress).await?;
     let nodes = was_up.map_or(usize::from(MOST_NODES), |kube| kube.nodes().len());
     localkube::up(u8::try_from(nodes).unwrap_or(MOST_NODES), Etcd::All, progress).await?;
     let program = std::env::current_exe().context("finding this program")?;
