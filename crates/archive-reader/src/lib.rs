@@ -11,7 +11,7 @@
 //! ```
 //!
 //! The crate prints nothing and reads no flags. It writes nothing into a store but pins, which keep retention away
-//! from a backup while it is read.
+//! from a backup while it is read, and the revision at which a restore continues.
 //!
 //! # Terms
 //!
@@ -120,7 +120,7 @@ pub use restoring::database::{
     stall::StallTimeout,
     writer::allocate,
 };
-pub use restoring::revision_to_exceed::Jump;
+pub use restoring::revision_to_exceed::{EarlierRestores, Jump};
 pub use restoring::verify_backup::{Finding, hash};
 pub use restoring::verify_log::LogFinding;
 pub use sources::file::{FileOptions, FileSource};

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use archive::Result;
 use archive::base::key::Key;
-use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::layout::{ArchivePath, BackupId, Raised};
 use archive::formats::log::Step;
 use archive::formats::manifest::Manifest;
 use archive::listing::catalogue::{Committed, Listed};
@@ -121,6 +121,11 @@ pub trait ArchiveSource: Debug + Send + Sync {
 
     /// Keeps retention away from a backup for a day.
     async fn pin(&self, archive: &ArchivePath, id: BackupId) -> Result<()>;
+
+    /// Lets later restores know the revision at which this one continues. Only a store can hold that.
+    async fn record_restore(&self, _: &ArchivePath, _: BackupId, _: Raised) -> Result<()> {
+        Ok(())
+    }
 
     /// The data of a backup.
     fn data(&self, archive: &ArchivePath, manifest: &Manifest) -> Result<Arc<dyn Origin>>;

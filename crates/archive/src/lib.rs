@@ -79,6 +79,7 @@
 //!     disproven-<UTC>.json      only a later drill lifts this mark
 //!     wanted-<UTC>.json         a client has read the backup, for instance to restore it: retention keeps it
 //!                               for a day, or for good if that time is in the year 9999
+//!     raised-<revision>-<n>.json  restore n of the backup continues at this revision
 //! ```
 
 pub mod base;

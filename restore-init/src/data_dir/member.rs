@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use archive::formats::manifest;
+use archive::{base::digest::Digest, formats::manifest};
 
 use crate::problem::RestoreError;
 
@@ -18,6 +18,8 @@ pub(crate) struct Member {
     pub token: String,
     /// Whether the cluster's ID is new for certain.
     pub has_random_token: bool,
+    /// Identifies the restore: it comes from the token that the user has passed to all members.
+    pub restore: u64,
 }
 
 impl Member {
@@ -35,6 +37,11 @@ impl Member {
 
 fn random_token() -> String {
     format!("restored-{:016x}", fastrand::u64(..))
+}
+
+fn restore_number(token: &str) -> u64 {
+    let digest = Digest::of(token.as_bytes());
+    digest.as_bytes().first_chunk().copied().map_or_default(u64::from_be_bytes)
 }
 
 #[derive(Debug, Default, clap::Args)]
@@ -131,6 +138,7 @@ impl MemberFlags {
             name: name.to_owned(),
             token: self.token.clone(),
             has_random_token: self.has_random_token,
+            restore: restore_number(&self.token),
             peer_urls,
         }
     }

@@ -61,7 +61,7 @@ mod tests {
     fn checked(name: &str, peer_urls: &str, cluster: &str) -> Result<NewCluster, String> {
         let [name, peer_urls, cluster, token] =
             [name, peer_urls, cluster, "new"].map(str::to_owned);
-        check(&Member { name, peer_urls, cluster, token, has_random_token: false })
+        check(&Member { name, peer_urls, cluster, token, has_random_token: false, restore: 0 })
     }
 
     #[test]

@@ -42,7 +42,7 @@ pub(crate) struct RunArgs {
 
     /// Add N to the revision, and mark all older revisions as compacted. A client that saw later revisions then gets an
     /// error and reads again, instead of missing changes. Default: auto, which continues about 1000000000 after the
-    /// highest stored revision of the cluster's name
+    /// highest stored revision of the cluster's name, and after every earlier `run` from this store
     #[arg(long, value_name = "N")]
     pub bump_revision: Option<Jump>,
 

@@ -50,7 +50,7 @@ pub(crate) struct Config {
     pub restore_id: RestoreId,
     /// Read only when it is needed: a restored pod may restart after the Secret was deleted.
     pub key_file: Option<PathBuf>,
-    /// Whether the backup is kept from being pruned for a day.
+    /// Whether the backup is kept from being pruned for a day, and the restore is recorded beside it.
     pub pins: bool,
     /// The names and values of the flags that the other members need as they were passed.
     pub shared_flags: Vec<(&'static str, String)>,

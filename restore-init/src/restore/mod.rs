@@ -37,8 +37,8 @@ mod warnings;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use archive::restoring::users::OtherUsers;
-use archive_reader::{DatabaseFile, Destination, Leased, Reader, RestorePlan};
+use archive::{formats::layout::Raised, restoring::users::OtherUsers};
+use archive_reader::{DatabaseFile, Destination, EarlierRestores, Leased, Reader, RestorePlan};
 use tokio::task::spawn_blocking;
 
 pub(crate) use report::{Outcome, Report};
@@ -105,7 +105,7 @@ async fn write(
     let database = tokio::select! {
         biased;
         problem = signals.next() => Err(problem),
-        written = Box::pin(database(config, &workspace, writer, reader, plan, report)) => written,
+        written = Box::pin(database(config, &workspace, member, writer, reader, plan, report)) => written,
     };
     let made = async {
         let (size, start) = (database?.size, Instant::now());
@@ -179,7 +179,11 @@ async fn prepare(
     plan.warnings.extend(source::left_out(config, &reader).await);
     let mut by = None;
     if let Some(jump) = config.bump {
-        by = Some(Box::pin(reader.jump_distance(&mut plan, jump, config.is_strict)).await?);
+        let is_alone = member.others().is_empty();
+        let earlier =
+            if is_alone { EarlierRestores::All } else { EarlierRestores::Before(member.restore) };
+        by =
+            Some(Box::pin(reader.jump_distance(&mut plan, jump, earlier, config.is_strict)).await?);
     }
     if !member.others().is_empty() {
         by = other_members::agree(config, &plan, &mut member, by);
@@ -215,6 +219,7 @@ async fn prepare(
 async fn database(
     config: &Config,
     workspace: &Workspace,
+    member: &Member,
     writer: &Writer,
     reader: &Reader,
     plan: &mut RestorePlan,
@@ -259,6 +264,9 @@ async fn database(
     }
     if let Some(moved) = &database.moved_locks {
         moved.judge(plan, config.is_strict && config.skip_leased.is_none())?;
+    }
+    if let Some(revision) = report.known().bumped_revision.filter(|_| config.pins) {
+        reader.record_restore(plan, Raised { revision, restore: member.restore }).await;
     }
     report.written(plan);
     report.warn(plan);

@@ -164,3 +164,18 @@ async fn copies_of_one_snapshot_file_give_the_same_token() {
     }
     assert_eq!(tokens[0], tokens[1]);
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn members_with_one_token_share_a_revision_above_that_of_an_earlier_token() {
+    let backup = Stored::of(&Original::start(Version::V3_6).await).await;
+    let mut jumps = Vec::new();
+    for (token, name) in [("one", "a"), ("one", "b"), ("two", "b"), ("three", "a"), ("two", "a")] {
+        let target = Target::new();
+        let program = Program::for_anybody(&backup.url(), &target, Version::V3_6);
+        let flags = ["--namespace=orchard", "--cluster=quince", CLUSTER[0], "--name", name];
+        program.args(flags).args(["--initial-cluster-token", token]).run().await.restored();
+        jumps.push(rows(&target.data_dir()).revision / 1_000_000_000);
+    }
+    assert_eq!(jumps, [1, 1, 2, 3, 2]);
+}

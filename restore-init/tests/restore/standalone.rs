@@ -1,7 +1,8 @@
 //! The flags that the chart `etcd-backup` passes to `drill`, or prints for `run`.
 
 use api::init_protocol::{drill::DrillResult, restore_report::REVISION_JUMP};
-use testbed::{on_each_version, programs::Version};
+use testbed::{on_each_version, programs::Version, within};
+use tokio::process::Command;
 
 use crate::{
     backup::Stored,
@@ -65,4 +66,27 @@ async fn an_automatic_bump_starts_at_the_highest_stored_revision() {
 
     assert_eq!(report.revision, Some(backup.manifest.revision));
     assert_eq!(report.bumped_revision, Some(u64::try_from(highest).unwrap() + REVISION_JUMP));
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_watch_from_an_earlier_restore_is_cancelled_although_that_one_has_no_backup() {
+    let backup = Stored::of(&Original::start(V).await).await;
+    let mut seen = backup.manifest.revision;
+    // A cluster of one is a new restore even if it has the same token.
+    for (jumps, bump) in [(1, "1000000000"), (2, "auto"), (3, "auto")] {
+        let target = Target::new();
+        let flags = ["--bump-revision", bump, "--initial-cluster-token=same"];
+        let report = Program::new(&backup, &target, V).args(flags).run().await.restored();
+        let raised = backup.manifest.revision + jumps * REVISION_JUMP;
+        assert_eq!(report.bumped_revision, Some(raised));
+
+        let _etcd = target.start(V, &[]).await;
+        let words = ["watch", "/fig", &format!("--rev={}", seen + 1)];
+        let mut watch = Command::from(V.etcdctl_command(&target.place.client_url, &words));
+        let ended = within("the watch ends", watch.kill_on_drop(true).output()).await.unwrap();
+        assert!(String::from_utf8_lossy(&ended.stderr).contains("compacted"), "{ended:?}");
+        V.etcdctl(&target.place.client_url, &["put", "/fig", "undone"]);
+        seen = raised + 1;
+    }
 }

@@ -35,10 +35,19 @@ pub fn shares_restore(earlier: &StoredBackup, later: &StoredBackup) -> bool {
         && !has_jumped(before, after)
 }
 
+/// The distance from the `highest` stored revision to one that no etcd has used. A restore that has only recorded its
+/// first revision, `raised`, may have used half a jump of them. The distance is a whole number of jumps, by which readers
+/// recognize it.
+pub(crate) fn jumps_beyond(highest: u64, raised: u64) -> u64 {
+    let used = (raised + REVISION_JUMP / 2).saturating_sub(highest);
+    (used / REVISION_JUMP + 1) * REVISION_JUMP
+}
+
 /// Whether these revisions, which follow the last stored one, are exactly those that a restore skips. Any other number
 /// may include writes.
 pub(crate) fn never_existed(revisions: &RangeInclusive<u64>) -> bool {
-    revisions.start().checked_add(REVISION_JUMP - 1) == Some(*revisions.end())
+    let last = revisions.end().checked_sub(*revisions.start());
+    last.is_some_and(|last| last % REVISION_JUMP == REVISION_JUMP - 1)
 }
 
 #[cfg(test)]
@@ -71,6 +80,24 @@ mod tests {
             damaged: None,
             is_unread: false,
             is_kept: false,
+        }
+    }
+
+    #[test]
+    fn a_restore_takes_one_jump_more_for_each_that_has_no_backup() {
+        for (situation, highest, raised, jumps) in [
+            ("the first restore", 100, 0, 1),
+            ("the second", 100, JUMP + 100, 2),
+            ("the second, after more changes were stored", 150, JUMP + 100, 2),
+            ("the second, after a member has rounded down", 150, JUMP + 20, 2),
+            ("the third", 100, 2 * JUMP + 100, 3),
+            ("the first has a backup", JUMP + 100, JUMP + 100, 1),
+            ("the first has a backup and many writes", 2 * JUMP, JUMP + 100, 1),
+        ] {
+            let distance = jumps_beyond(highest, raised);
+            assert_eq!(distance, jumps * JUMP, "{situation}");
+            assert!(never_existed(&(highest + 1..=highest + distance)), "{situation}");
+            assert!(!never_existed(&(highest..=highest + distance)), "{situation}");
         }
     }
 

@@ -27,7 +27,8 @@ pub enum Code {
     Unchecked,
     /// A snapshot file may be wrong or incomplete, for example because it has no checksum.
     SnapshotFile,
-    /// The backup could not be pinned, so retention may delete it while it is read.
+    /// The store has refused a marker, so retention may delete the backup while it is read, or the next restore may use
+    /// the same revisions.
     Unpinned,
     /// The written database file has an etcd alarm, so the restored etcd will refuse writes.
     Alarm,

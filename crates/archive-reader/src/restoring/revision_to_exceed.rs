@@ -4,10 +4,13 @@ use std::fmt;
 use std::str::FromStr;
 
 use api::init_protocol::restore_report::REVISION_JUMP;
-use archive::formats::manifest::Follows;
+use archive::formats::{layout::Raised, manifest::Follows};
+use archive::listing::catalogue::Listed;
 use archive::{Error, Result};
 
-use crate::base::{cluster_name::has_same_name, error};
+use crate::base::cluster_name::has_same_name;
+use crate::base::error::{self, why_unwritten};
+use crate::base::revision_jump::{has_jumped, jumps_beyond};
 use crate::listing::reader::Reader;
 use crate::planning::caveats::unreadable_folders::{is_later_backup, is_of_other_uid};
 use crate::planning::restore_plan::RestorePlan;
@@ -21,8 +24,7 @@ const HIGHEST_PLAUSIBLE: u64 = 1 << 62;
 pub enum Jump {
     /// From the restored revision.
     By(u64),
-    /// Beyond every stored revision of the cluster's name. An earlier restore may have raised those far beyond the
-    /// restored one.
+    /// Beyond every revision of the cluster's name that is stored, and beyond the [`EarlierRestores`].
     Auto,
 }
 
@@ -47,18 +49,48 @@ impl fmt::Display for Jump {
     }
 }
 
+/// Which of the restores that the store has recorded a new one must exceed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EarlierRestores {
+    /// None, because nothing would keep members from joining if a restore between them changed the result.
+    Ignored,
+    /// All, for a cluster of one.
+    All,
+    /// Those before the first member with this [`Raised::restore`], so that all members get the same revision.
+    Before(u64),
+}
+
+impl EarlierRestores {
+    /// The highest revision at which one of them has continued, or 0. `stored` is the highest stored revision.
+    fn highest(self, restores: &[Raised], stored: u64) -> u64 {
+        let limit = match self {
+            Self::Ignored => Some(0),
+            Self::All => None,
+            // A restore that has a backup is over, so its token was used again.
+            Self::Before(own) => restores
+                .iter()
+                .filter(|it| it.restore == own && has_jumped(stored, it.revision))
+                .map(|it| it.revision)
+                .min(),
+        };
+        let revisions = restores.iter().map(|it| it.revision);
+        revisions.filter(|it| limit.is_none_or(|limit| *it < limit)).max().unwrap_or_default()
+    }
+}
+
 impl Reader {
     /// The number to add to the plan's revision. If the store does not show all revisions, that is a doubt.
     pub async fn jump_distance(
         &self,
         plan: &mut RestorePlan,
         jump: Jump,
+        earlier: EarlierRestores,
         is_strict: bool,
     ) -> error::Result<u64> {
         let why = match jump {
             Jump::By(by) => return Ok(by),
-            Jump::Auto => match self.highest_revision(plan).await {
-                Ok(highest) => return Ok(highest - plan.revision + REVISION_JUMP),
+            Jump::Auto => match self.unused_revision(plan, earlier).await {
+                Ok(revision) => return Ok(revision - plan.revision),
                 Err(error @ (Error::Denied { .. } | Error::Other { .. })) => error,
                 Err(error) => return Err(error.into()),
             },
@@ -74,10 +106,21 @@ impl Reader {
         Ok(REVISION_JUMP)
     }
 
-    /// The highest revision in the backups and change logs of all UIDs with the plan's name, including those outside
-    /// the scope. A sidecar names only its backups. The result is at least the plan's revision, and at most 2⁶².
-    async fn highest_revision(&self, plan: &RestorePlan) -> Result<u64> {
-        let stored = self.ends_of_name(plan).await?;
+    /// Lets the next restore continue above this one, even if the restored etcd gets no backup.
+    pub async fn record_restore(&self, plan: &mut RestorePlan, raised: Raised) {
+        let recorded = self.source.record_restore(&plan.archive, plan.manifest.id, raised).await;
+        if let Err(error) = recorded {
+            plan.warn(Code::Unpinned, format!(
+                "this restore could not be recorded in the store, so back up the restored etcd before you restore again: {}",
+                why_unwritten(&error)
+            ));
+        }
+    }
+
+    /// A revision far above the plan's, and above those in the backups, change logs and restores of all UIDs with the
+    /// plan's name, including those outside the scope. A sidecar names only its backups.
+    async fn unused_revision(&self, plan: &RestorePlan, earlier: EarlierRestores) -> Result<u64> {
+        let (stored, mut restores) = self.ends_of_name(plan).await?;
         // The manifest also knows the archives that have expired since, or that this store never had.
         let ends = [stored, plan.manifest.follows.valid().cloned().unwrap_or_default()];
         let highest = ends.iter().filter_map(Follows::highest_revision);
@@ -85,21 +128,24 @@ impl Reader {
         if highest > HIGHEST_PLAUSIBLE {
             return Err(unknown(format!("{highest} is implausible")));
         }
-        Ok(highest)
+        // A mistyped --bump-revision must not stop every later restore.
+        restores.retain(|it| it.revision <= HIGHEST_PLAUSIBLE);
+        Ok(highest + jumps_beyond(highest, earlier.highest(&restores, highest)))
     }
 
-    async fn ends_of_name(&self, plan: &RestorePlan) -> Result<Follows> {
+    async fn ends_of_name(&self, plan: &RestorePlan) -> Result<(Follows, Vec<Raised>)> {
         if let Some(mut listing) = self.source.names().await? {
             listing.backups.retain(|one| has_same_name(&one.archive, &plan.archive));
             listing.archives.retain(|archive, _| has_same_name(archive, &plan.archive));
             // Only a restore raises the revision far, and a backup follows it.
             let mut unread = listing.archives.values().flat_map(|it| &it.unreadable_folders);
-            return match unread
-                .find(|it| is_of_other_uid(it, &plan.archive) || is_later_backup(it, plan))
+            if let Some(folder) =
+                unread.find(|it| is_of_other_uid(it, &plan.archive) || is_later_backup(it, plan))
             {
-                Some(folder) => Err(unknown(format!("the folder {folder} cannot be read"))),
-                None => Ok(Follows::of(&listing)),
-            };
+                return Err(unknown(format!("the folder {folder} cannot be read")));
+            }
+            let restores = listing.backups.iter().flat_map(Listed::restores).collect();
+            return Ok((Follows::of(&listing), restores));
         }
         let mut ends = Follows::default();
         for row in self.source.list().await? {
@@ -108,10 +154,35 @@ impl Reader {
         for backup in self.source.namesakes().await? {
             ends.add_backup(&backup.archive, backup.id);
         }
-        Ok(ends)
+        Ok((ends, Vec::new()))
     }
 }
 
 fn unknown(detail: String) -> Error {
     Error::Other { what: "finding the highest stored revision".to_owned(), detail }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_counts_only_the_restores_before_its_own() {
+        const JUMP: u64 = REVISION_JUMP;
+        let restores = [1, 2, 3].map(|restore| Raised { revision: restore * JUMP + 5, restore });
+        for (situation, earlier, stored, highest) in [
+            ("a file for another tool", EarlierRestores::Ignored, 5, 0),
+            ("a cluster of one", EarlierRestores::All, 5, 3 * JUMP + 5),
+            ("the first member", EarlierRestores::Before(4), 5, 3 * JUMP + 5),
+            ("a later member", EarlierRestores::Before(2), 5, JUMP + 5),
+            (
+                "a token whose cluster has a backup",
+                EarlierRestores::Before(1),
+                JUMP + 5,
+                3 * JUMP + 5,
+            ),
+        ] {
+            assert_eq!(earlier.highest(&restores, stored), highest, "{situation}");
+        }
+    }
 }

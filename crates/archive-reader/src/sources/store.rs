@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use archive::Result;
 use archive::base::key::Key;
-use archive::formats::layout::{ArchivePath, BackupId, VERSION};
+use archive::formats::layout::{ArchivePath, BackupId, Raised, VERSION};
 use archive::formats::log::{self, Step};
 use archive::formats::manifest::Manifest;
 use archive::listing::catalogue::{self, Committed};
@@ -236,6 +236,15 @@ impl ArchiveSource for StoreSource {
 
     async fn pin(&self, archive: &ArchivePath, id: BackupId) -> Result<()> {
         catalogue::pin(&*self.store, archive, id, now()).await
+    }
+
+    async fn record_restore(
+        &self,
+        archive: &ArchivePath,
+        id: BackupId,
+        raised: Raised,
+    ) -> Result<()> {
+        catalogue::record_restore(&*self.store, archive, id, raised).await
     }
 
     fn data(&self, archive: &ArchivePath, manifest: &Manifest) -> Result<Arc<dyn Origin>> {

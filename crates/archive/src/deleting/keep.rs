@@ -10,7 +10,7 @@ use crate::{
     base::time,
     error::{Error, Result},
     formats::layout::{ArchivePath, BackupId, FOR_GOOD},
-    listing::catalogue::WANTED,
+    listing::catalogue::MARKER,
     stores::Store,
 };
 
@@ -19,7 +19,7 @@ pub async fn begin(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Re
     let manifest = archive.manifest(id)?;
     store.head(&manifest).await?;
     let note = archive.wanted(id, FOR_GOOD)?;
-    store.put_if_absent(&note, Bytes::from_static(WANTED), None).await?;
+    store.put_if_absent(&note, Bytes::from_static(MARKER), None).await?;
     // Retention may have deleted the backup meanwhile. A marker without a manifest is removed after a day.
     store.head(&manifest).await.map(drop)
 }
@@ -53,7 +53,7 @@ pub async fn release(
 async fn mark(store: &dyn Store, archive: &ArchivePath, id: BackupId, name: &str) -> Result<()> {
     match store.head(&archive.manifest(id)?).await {
         Ok(_) => {
-            store.put_if_absent(&archive.object(id, name)?, WANTED.into(), None).await.map(drop)
+            store.put_if_absent(&archive.object(id, name)?, MARKER.into(), None).await.map(drop)
         }
         Err(Error::NotFound(_)) => Ok(()),
         Err(error) => Err(error),
@@ -122,7 +122,7 @@ mod tests {
         fixture::store(&store, 9, "11:00:00").await;
         let folder = fixture::archive().backup(old.start()).unwrap();
         for name in ["wanted-99970106T184107Z.json", "wanted-99980101T000000Z.json"] {
-            store.put_if_absent(&folder.join(name).unwrap(), WANTED.into(), None).await.unwrap();
+            store.put_if_absent(&folder.join(name).unwrap(), MARKER.into(), None).await.unwrap();
         }
         assert_eq!(judged(&store, now).await, (2, false));
 

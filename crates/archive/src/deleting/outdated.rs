@@ -56,6 +56,7 @@ fn time_in_name(kind: Kind) -> Option<Timestamp> {
         | Kind::Attachments
         | Kind::Manifest(_)
         | Kind::Held
+        | Kind::Raised(_)
         | Kind::Unknown => None,
     }
 }

@@ -208,6 +208,11 @@ impl ArchivePath {
         self.object(id, &format!("wanted-{}.json", time::print(time)))
     }
 
+    /// The key of the object which records that a restore of the backup has raised etcd's revision.
+    pub fn raised(&self, id: BackupId, Raised { revision, restore }: Raised) -> Result<Key> {
+        self.object(id, &format!("raised-{revision:016x}-{restore:016x}.json"))
+    }
+
     /// The key of the result of a verification that finished at `time`.
     pub fn verification(&self, id: BackupId, time: Timestamp, is_good: bool) -> Result<Key> {
         let word = if is_good { "verified" } else { "damaged" };
@@ -235,6 +240,15 @@ impl fmt::Display for ArchivePath {
 fn checked(what: &str, name: &str) -> Result<String> {
     check_segment(name).map_err(|error| Error::BadInput(format!("{what}: {error}")))?;
     Ok(name.to_owned())
+}
+
+/// The revision at which a restored etcd continues. Until that etcd has a backup, nothing else shows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Raised {
+    /// etcd's revision before its first write.
+    pub revision: u64,
+    /// Identifies the restore. Members that are restored together have the same number.
+    pub restore: u64,
 }
 
 /// The parts of the key of an object.
@@ -266,6 +280,7 @@ pub(crate) enum Kind {
     /// A user has ended the holds that began before this time.
     Released(Timestamp),
     Removing(Timestamp),
+    Raised(Raised),
     /// Written by a later version, or by hand.
     Unknown,
 }
@@ -297,9 +312,11 @@ impl Kind {
     fn parse_numbered(name: &str) -> Option<Self> {
         let (word, number) = name.strip_suffix(".json")?.split_once('-')?;
         match word {
-            "manifest" => {
-                let revision = u64::from_str_radix(number, 16).ok()?;
-                (format!("{revision:016x}") == number).then_some(Self::Manifest(revision))
+            "manifest" => hexadecimal(number).map(Self::Manifest),
+            "raised" => {
+                let (revision, restore) = number.split_once('-')?;
+                let (revision, restore) = (hexadecimal(revision)?, hexadecimal(restore)?);
+                Some(Self::Raised(Raised { revision, restore }))
             }
             "verified" => time::parse(number).map(Self::Verified),
             "damaged" => time::parse(number).map(Self::Damaged),
@@ -315,6 +332,11 @@ impl Kind {
             _ => None,
         }
     }
+}
+
+/// Accepts only the spelling that we write.
+fn hexadecimal(text: &str) -> Option<u64> {
+    u64::from_str_radix(text, 16).ok().filter(|number| format!("{number:016x}") == text)
 }
 
 #[cfg(test)]

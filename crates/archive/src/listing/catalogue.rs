@@ -21,15 +21,15 @@ use crate::{
         authenticity,
         layout::{
             ATTACHMENTS, ArchivePath, BackupId, ENCRYPTED_DATA, FOR_GOOD, Kind, ObjectPath, PIN,
-            VERSION,
+            Raised, VERSION,
         },
         manifest::Manifest,
     },
     stores::{Entry, Span, Store},
 };
 
-/// The content of a pin, the object `wanted-<UTC>.json`. Only its name matters.
-pub(crate) const WANTED: &[u8] = b"{}\n";
+/// The content of a pin, and of other objects of which only the name matters.
+pub(crate) const MARKER: &[u8] = b"{}\n";
 /// A manifest has a few kilobytes plus the spec, which Kubernetes limits to 1.5 MB.
 const MAX_MANIFEST_SIZE: u64 = 8 << 20;
 
@@ -96,6 +96,14 @@ impl Listed {
         self.others.iter().filter_map(|key| match ObjectPath::parse(key)?.kind {
             Kind::Proven(time) => Some((time, true)),
             Kind::Disproven(time) => Some((time, false)),
+            _ => None,
+        })
+    }
+
+    /// The restores of the backup that have [recorded](record_restore) their revision.
+    pub fn restores(&self) -> impl Iterator<Item = Raised> {
+        self.others.iter().filter_map(|key| match ObjectPath::parse(key)?.kind {
+            Kind::Raised(raised) => Some(raised),
             _ => None,
         })
     }
@@ -366,9 +374,22 @@ pub async fn pin(
     id: BackupId,
     now: Timestamp,
 ) -> Result<()> {
-    let key = archive.wanted(id, now)?;
+    put_marker(store, &archive.wanted(id, now)?).await
+}
+
+/// Records in the folder of the backup which revisions a restored etcd will use, so that the next restore avoids them.
+pub async fn record_restore(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    id: BackupId,
+    raised: Raised,
+) -> Result<()> {
+    put_marker(store, &archive.raised(id, raised)?).await
+}
+
+async fn put_marker(store: &dyn Store, key: &Key) -> Result<()> {
     let lock_until = None;
-    store.put_if_absent(&key, Bytes::from_static(WANTED), lock_until).await.map(drop)
+    store.put_if_absent(key, Bytes::from_static(MARKER), lock_until).await.map(drop)
 }
 
 #[cfg(test)]

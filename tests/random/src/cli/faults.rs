@@ -78,6 +78,7 @@ impl World {
         }
         if part == Part::Note {
             self.kept.clear();
+            self.store_mut(which).raised.clear();
         }
         if which == Which::First
             && let Some(follower) = &mut self.follower

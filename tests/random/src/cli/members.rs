@@ -41,6 +41,7 @@ impl World {
         }
         self.judge_new_token(&first);
         self.judge_raised(&selection, &first, first.json["bumpedRevision"].as_i64());
+        self.judge_against_earlier_runs(&selection, &first);
         let printed = self.printed_command(&first).await?;
 
         let has_changed = match between {

@@ -90,6 +90,10 @@ impl World {
             self.violate(Rule::Explained, "repeated", &output);
         }
 
+        if let (Input::Store(selection), None) = (&input, &used) {
+            self.judge_against_earlier_runs(selection, &output);
+        }
+
         let states = if then == Then::Inspect {
             self.judge_new_token(&output);
             let _process = self.site.start(&self.site.spare[0], &folder, FIRST_TOKEN);

@@ -218,14 +218,28 @@ impl World {
 
     /// Unless the user has chosen otherwise, a restore continues above every stored revision.
     pub fn judge_raised(&mut self, selection: &Selection, output: &Output, revision: Option<i64>) {
-        let is_chosen = output.call.has("--keep-revisions")
-            || output.call.value("--bump-revision").is_some_and(|it| it != "auto");
         let intact = selection.contents.objects.iter().filter(|it| it.is_intact);
         let highest = intact.map(|it| self.ledger[it.state].revision).max();
-        if output.is_ok() && !is_chosen && revision <= highest {
+        if output.is_ok() && !has_chosen_revision(output) && revision <= highest {
             let details =
                 format!("etcd has revision {revision:?}, the store {highest:?}: {output}");
             self.violate(Rule::Exact, &format!("stored+{}", output.command), details);
+        }
+    }
+
+    /// A `run` from a store also continues above the earlier ones, whose clients may have written for a long time.
+    pub fn judge_against_earlier_runs(&mut self, selection: &Selection, output: &Output) {
+        const WRITES: i64 = 100_000_000;
+        let Some(revision) = output.json["bumpedRevision"].as_i64() else { return };
+        let store = self.store_mut(selection.request.store);
+        let earlier = store.raised.values().copied().max().filter(|_| !has_chosen_revision(output));
+        if store.is_writable() {
+            let highest = store.raised.entry(output.text("backup").to_owned()).or_default();
+            *highest = revision.max(*highest);
+        }
+        if let Some(earlier) = earlier.filter(|earlier| revision <= earlier + WRITES) {
+            let details = format!("an earlier run has continued at {earlier}: {output}");
+            self.violate(Rule::Exact, "earlier-run", details);
         }
     }
 
@@ -302,4 +316,9 @@ impl World {
         let mut extras = backups.iter().filter_map(|it| self.taken.get(it.id()?));
         extras.any(|it| it.alarm == Some(Alarm::Corrupt))
     }
+}
+
+fn has_chosen_revision(output: &Output) -> bool {
+    output.call.has("--keep-revisions")
+        || output.call.value("--bump-revision").is_some_and(|it| it != "auto")
 }

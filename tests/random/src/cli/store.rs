@@ -1,6 +1,7 @@
 //! A folder that serves as a store, on a small file system of its own.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     io::{self, Read},
     path::{Path, PathBuf},
@@ -21,6 +22,8 @@ pub struct Store {
     pub is_tampered: bool,
     /// It has done so since the last complete `verify`, so the product cannot know.
     pub is_unverified: bool,
+    /// By the ID of a backup that is still there, the highest revision at which a `run` of it has continued.
+    pub raised: BTreeMap<String, i64>,
 }
 
 impl Store {
@@ -34,6 +37,7 @@ impl Store {
             contents: Contents::default(),
             is_tampered: false,
             is_unverified: false,
+            raised: BTreeMap::new(),
         })
     }
 

@@ -220,6 +220,8 @@ impl World {
     pub fn scan(&mut self) -> Result<()> {
         for store in &mut self.stores {
             store.contents = self.catalog.scan(&store.cluster(), &self.ledger, self.clock.now())?;
+            let backups = &store.contents.objects;
+            store.raised.retain(|id, _| backups.iter().any(|it| it.id() == Some(id)));
         }
         // As with `copy`, what is damaged before the program has copied it is missing from the second store.
         let is_copying = self.follower.is_some()

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 
-use archive_reader::{DatabaseFile, Jump, RestorePlan};
+use archive_reader::{DatabaseFile, EarlierRestores, Jump, RestorePlan};
 
 use crate::error::Usage;
 use crate::reading::moment::blocking;
@@ -15,7 +15,8 @@ pub(super) async fn revision(
     plan: &mut RestorePlan,
     is_strict: bool,
 ) -> anyhow::Result<Option<u64>> {
-    let by = opened.reader.jump_distance(plan, jump, is_strict).await?;
+    // The next `fetch` may be for another member of the same cluster, so it must give the same revision.
+    let by = opened.reader.jump_distance(plan, jump, EarlierRestores::Ignored, is_strict).await?;
     let revision = plan.revision.checked_add(by).filter(|sum| i64::try_from(*sum).is_ok());
     let revision = revision.ok_or_else(|| {
         Usage(format!(

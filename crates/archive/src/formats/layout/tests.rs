@@ -56,6 +56,11 @@ fn a_key_tells_what_it_is() {
         ("verified-20261122T164906Z.json", Kind::Verified(id().start())),
         ("damaged-20261122T164906Z.json", Kind::Damaged(id().start())),
         ("wanted-20261122T164906Z.json", Kind::Wanted(id().start())),
+        (
+            "raised-000000003b9aca02-00000000000000ff.json",
+            Kind::Raised(Raised { revision: 1_000_000_002, restore: 255 }),
+        ),
+        ("raised-000000003b9aca02.json", Kind::Unknown),
         ("verified-yesterday.json", Kind::Unknown),
         ("manifest-1e240.json", Kind::Unknown),
         ("manifest-000000000001E240.json", Kind::Unknown),
