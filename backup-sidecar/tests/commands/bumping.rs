@@ -50,6 +50,14 @@ async fn a_raised_file_restores_with_the_plain_etcdutl_and_cancels_old_watches(v
         watch.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let run = Run::of(watch.spawn().unwrap()).await;
         assert!(run.stderr.contains("required revision has been compacted"), "{run:?}");
+
+        let imported = ["import", file.to_str().unwrap(), "--cluster=file"];
+        let elsewhere = Archive::in_a_folder();
+        assert_eq!(elsewhere.json(&imported).await["counts"]["liveKeys"], 1);
+        let url = &restored.place.client_url;
+        version.etcdctl(url, &["compact", "--physical", &(raised + 1).to_string()]);
+        let taken = elsewhere.json(&["once", "--cluster=kv", "--endpoints", url]).await;
+        assert_eq!(taken["counts"]["liveKeys"], 1, "{taken}");
     }
 }
 

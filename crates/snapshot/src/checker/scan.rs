@@ -61,11 +61,15 @@ impl Scan {
         let mut cursor = Cursor::new(bytes);
         match self.step {
             Step::Key => {
-                // A restore that raises the revision adds a record without a key.
                 let key = match bytes.first() {
                     Some(0x0a) => cursor.take(1).and_then(|_| cursor.number())?,
                     _ => 0,
                 };
+                // A restore that raises the revision adds a record without a key, and compacts up to it. As a compacted
+                // deletion, it does not count as a key.
+                if key == 0 {
+                    self.change = Change::Death;
+                }
                 self.skip(bytes.len() - cursor.rest().len(), key, Step::Numbers)
             }
             Step::Numbers => {

@@ -45,7 +45,9 @@ impl<S: ReadAt> Database<S> {
 
     /// The contents of the database.
     pub fn contents(&self) -> Result<Contents> {
-        let StatusVisit { facts, status, live, .. } = self.walk(StatusVisit::default())?;
+        let StatusVisit { facts, status, mut live, .. } = self.walk(StatusVisit::default())?;
+        // etcdutl also counts the record without a key that holds a raised revision, but no client sees it.
+        live.remove(b"".as_slice());
         facts.contents(status.revision, u64::try_from(live.len()).ok())
     }
 }

@@ -30,8 +30,10 @@ pub(super) fn run(input: &[u8]) {
             let found = Contents { live_keys: read.live_keys, ..checked.contents };
             assert_eq!(found, read, "checker and reader disagree");
             let status = database.status().unwrap();
-            assert_eq!(Some(status.live_keys), read.live_keys);
-            assert_eq!(u64::try_from(live(&database).len()), Ok(status.live_keys));
+            let records = live(&database);
+            let keys = records.iter().filter(|it| !it.key.is_empty()).count();
+            assert_eq!(u64::try_from(keys).ok(), read.live_keys);
+            assert_eq!(u64::try_from(records.len()), Ok(status.live_keys));
             let target = (read.revision + u64::from(target % 8)).saturating_sub(3);
             let first = read.revision + 1 - u64::from(options >> 1 & 1);
             let options = Options { keep_revisions: options & 1 == 1 };

@@ -13,7 +13,7 @@ use archive::formats::log::{CLOCK_TOLERANCE, Run};
 use archive::formats::manifest::{Follows, Manifest};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::base::time::seconds;
+use crate::base::{revision_jump::shows_restore, time::seconds};
 use crate::inventory::backup::Backup;
 use crate::inventory::catalog::Catalog;
 use crate::planning::restore_plan::RestorePlan;
@@ -119,11 +119,13 @@ fn is_other_etcd(later: &Backup, earlier: &Manifest) -> bool {
         return false;
     }
     let index = later.stored.raft_applied_index;
+    // Releases up to 0.1.2 have counted the record that holds a raised revision as a key.
+    let miscounted = u64::from(shows_restore(earlier.revision, earlier.raft_applied_index));
     index.is_some_and(|index| index < earlier.raft_applied_index)
         || later
             .live_keys
             .zip(earlier.counts.live_keys)
-            .is_some_and(|(after, before)| after != before)
+            .is_some_and(|(after, before)| after.abs_diff(before) > miscounted)
 }
 
 /// Whether the log was running at the wanted time, and shows the plan's revision for it.
