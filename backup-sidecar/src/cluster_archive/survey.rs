@@ -115,6 +115,7 @@ pub(crate) async fn survey(
         }
         _ => None,
     };
+    let selected_uid = selected.map(|backup| backup.archive.uid());
     let attached = selected.and_then(|backup| backup.attachments.as_ref());
     let archives: BTreeSet<_> =
         listed.iter().flat_map(|store| store.inventory.archives.keys()).collect();
@@ -123,7 +124,7 @@ pub(crate) async fn survey(
         stores: listed.iter().map(|store| store.holding).collect(),
         clusters: archives
             .into_iter()
-            .map(|archive| describe_cluster(archive, listed, &catalog, &judge))
+            .map(|archive| describe_cluster(archive, listed, &catalog, &judge, selected_uid))
             .collect(),
         selection,
         spec_error: spec_error.map(|error| error.to_string()),
@@ -138,6 +139,7 @@ fn describe_cluster(
     listed: &[StoreListing],
     catalog: &Catalog,
     judge: &Judge,
+    selected_uid: Option<&str>,
 ) -> SurveyedCluster {
     let stores = listed.iter().filter_map(|store| {
         Some(InStore { contents: store.inventory.archives.get(archive)?, now: store.now })
@@ -156,6 +158,7 @@ fn describe_cluster(
         silent_seconds: activity.silence().map(|silence| silence.as_secs()),
         is_deleted: activity == Activity::Deleted,
         is_declined,
+        is_superseded: selected_uid.is_some_and(|uid| judge.supersedes(uid, archive.uid())),
         last_backup: summary,
         remains: unrestorable_data_time(&stores, newest.map(|backup| backup.start_time)),
     }

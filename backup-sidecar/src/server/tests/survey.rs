@@ -91,6 +91,9 @@ async fn a_rehearsal_is_selected_only_if_it_has_all_writes_of_production() {
             put(&*site.world.store, &archive, &backup, GZIPPED.into()).await;
         }
         let survey: Survey = site.get(PATH).await.json();
+        let superseded = survey.clusters.iter().filter(|it| it.is_superseded).map(|it| &*it.uid);
+        let other = expected.map(|uid| if uid == "rehearsal" { "production" } else { "rehearsal" });
+        assert_eq!(superseded.collect::<Vec<_>>(), other.as_slice());
         match (survey.selection, expected) {
             (Selection::Found(selected), Some(uid)) => {
                 assert_eq!(selected.backup.cluster_uid, uid);

@@ -58,6 +58,9 @@ pub struct SurveyedCluster {
     /// Whether a later cluster of the name has started without its data, by the user's choice.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_declined: bool,
+    /// Whether the selected backup is of a later cluster that has all its stored writes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_superseded: bool,
     /// The time of its latest data, if no backup with a manifest leads there.
     pub remains: Option<Timestamp>,
     /// Its backup with the highest revision. `None` without one.

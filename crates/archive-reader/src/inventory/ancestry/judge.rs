@@ -104,6 +104,12 @@ impl Judge {
         self.decliners(uid, revision).next().is_some()
     }
 
+    /// Whether the cluster `uid` has all the wanted data that the cluster `other` has stored, and neither is declined.
+    pub fn supersedes(&self, uid: &str, other: &str) -> bool {
+        let find = |uid| self.undeclined.iter().find(|branch| branch.uid == uid);
+        uid != other && find(uid).zip(find(other)).is_some_and(|(own, other)| own.supersedes(other))
+    }
+
     fn decliners(&self, uid: &str, revision: u64) -> impl Iterator<Item = &Branch> {
         let is_kept = self.undeclined.iter().any(|branch| branch.uid == uid);
         self.undeclined.iter().filter(move |it| !is_kept && it.declines_up_to(uid, revision))

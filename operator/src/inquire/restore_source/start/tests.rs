@@ -235,6 +235,13 @@ fn a_manifest_that_does_not_ask_for_the_data_of_its_name_gets_one_question() {
     let down = || empty().with(|it| it.is_store_down = true);
     let other = |is_declined| SurveyedCluster { is_declined, ..SurveyedCluster::default() };
     assert!(!short(lost().beside(other(false))).verdict().contains("restore-from-other"));
+    for (is_superseded, is_named) in [(false, true), (true, false)] {
+        let ancestor = SurveyedCluster { is_superseded, ..SurveyedCluster::default() };
+        let verdict = short(lost().beside(ancestor)).verdict();
+        let (restore, empty) = verdict.split_once("[start-empty").unwrap();
+        assert_eq!(restore.contains("UID other"), is_named, "{verdict}");
+        assert!(empty.contains("UID other"), "{verdict}");
+    }
     check(vec![
         (short(lost().beside(other(true))), "blocked", "[restore-from-other "),
         (short(lost().beside(other(true)).volumes()), "blocked", "[restore-from-other "),

@@ -6,8 +6,8 @@ use api::decisions::{export_command::NOTED_KEY_ID, rebuild::secrets_command};
 use api::init_protocol::drill::{COPY, FIRST};
 use api::names::annotations::{REPLACES_STATEFULSET, RESTORE_FROM, SOURCE_STOPPED};
 use api::resources::status::Choice;
-use api::sidecar_protocol::StoredBackup;
 use api::sidecar_protocol::survey::{Holding, SurveyedCluster};
+use api::sidecar_protocol::{Selection, StoredBackup};
 use kube::ResourceExt;
 
 use super::{StartFacts, Wait};
@@ -76,7 +76,9 @@ impl StartFacts<'_> {
             ));
         }
         let replaced = self.cluster.annotations().get(REPLACES_STATEFULSET);
-        lost.extend(replaced.map(|name| format!("any data of the StatefulSet {name}")));
+        lost.extend(
+            replaced.map(|name| format!("the data of the StatefulSet {name}, if there is one")),
+        );
         let effect = if source::has_other_source(self.cluster) {
             "the cluster starts with the data that its spec names"
         } else {
@@ -153,7 +155,11 @@ impl StartFacts<'_> {
 
     /// What a start with the backups of the cluster `uid`, or with none, leaves behind.
     fn data_besides(&self, uid: Option<&str>) -> Vec<String> {
-        let others = self.newest_first().into_iter().filter(|it| Some(it.uid.as_str()) != uid);
+        let is_selected = matches!(&self.survey.selection, Selection::Found(it) if Some(&*it.backup.cluster_uid) == uid);
+        let is_restored = |it: &SurveyedCluster| {
+            Some(&*it.uid) == uid || is_selected && it.is_superseded && it.remains.is_none()
+        };
+        let others = self.newest_first().into_iter().filter(|it| !is_restored(it));
         let stored = others.map(|it| format!("the writes that only {} has", describe(it)));
         let left =
             self.left_behind.iter().map(|it| format!("the writes that exist only in {}", it.names));
