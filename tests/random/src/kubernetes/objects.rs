@@ -14,6 +14,8 @@ use tests::scenario::{MANAGER, MEMBERS, Sandbox, request};
 
 /// The name of the first cluster.
 pub const NAME: &str = "kv";
+/// The field manager of the Clusters, so that a rebuild has to hand them back.
+pub const FLUX: &str = "kustomize-controller";
 pub const PROTECTION: &str = "etcd.coreos.com/deletion-protection";
 
 /// The API version, the kind and its plural.
@@ -71,7 +73,8 @@ impl Objects {
         object["apiVersion"] = json!(kind.0);
         object["kind"] = json!(kind.1);
         object["metadata"]["name"] = json!(name);
-        let params = PatchParams::apply(MANAGER).force().validation_strict();
+        let manager = if kind.1 == CLUSTER.1 { FLUX } else { MANAGER };
+        let params = PatchParams::apply(manager).force().validation_strict();
         let apply = self.path(kind).patch(name, &params, &Patch::Apply(object))?;
         request(self.client.request(apply)).await.with_context(|| format!("applying {name}"))
     }

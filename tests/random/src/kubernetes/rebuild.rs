@@ -16,6 +16,7 @@
 //! | `Clients` | With `includeSecrets`, the old CA file, certificate and password work. Before the loss, the tester waits until `export --check` finds them |
 //! | `LaterData` | `export` refuses a running cluster that has a change log, and `export --check` does not call the restored data later |
 //! | `NeverEmpty` | Git's Cluster starts no member, and asks |
+//! | `AsSpecified` | Once the new cluster is ready, kubectl owns none of its fields, because Flux had applied the old one |
 //! | `Explained` | A refusal has a message, and nothing on standard output |
 //!
 //! The tester passes `--allow-running-source` instead of waiting for three minutes. It skips the loss while a fault
@@ -25,16 +26,16 @@
 use std::{collections::BTreeMap, process::Output, time::Instant};
 
 use anyhow::{Context, Result};
-use serde_json::{Value, json};
+use serde_json::Value;
 use testbed::s3::SECRET_KEY;
 use tests::{
     command::command,
-    scenario::{MANAGER, Poll, SIDECARS, TIMEOUT, until, within},
+    scenario::{Poll, SIDECARS, TIMEOUT, until, within},
 };
 
 use super::{
     client,
-    objects::{CLUSTER, NAME, SECRET, items, set, text},
+    objects::{CLUSTER, FLUX, NAME, SECRET, items, set, text},
     plan::{Store, Twist},
     questions::START_EMPTY,
     requests::KEY_SECRET,
@@ -145,7 +146,7 @@ impl World<'_> {
         export.args(["--namespace", self.sandbox.namespace(), "--cluster", NAME]);
         export.arg("--escrow-key").arg(&self.escrow);
         export.args(notes.key_ids.iter().flat_map(|id| ["--key-id", id.as_str()]));
-        export.arg("--with-store-credentials").args(flags);
+        export.args(["--with-store-credentials", "--managed-by", FLUX]).args(flags);
         let output = within("export", TIMEOUT, export.output()).await?;
         let output = output.with_context(|| format!("starting {}", self.exporter.display()))?;
         self.judge_output(&format!("export from {bucket}"), flags, output)
@@ -268,15 +269,17 @@ impl World<'_> {
         }
     }
 
-    /// Applies the user's manifest again, which may be newer than the saved one. The tester takes over kubectl's
-    /// fields, because it could not remove them otherwise.
+    /// Applies the user's manifest again, which may be newer than the saved one. It cannot remove a field that kubectl owns.
     async fn resume_sync(&mut self) -> Result<()> {
         let cluster = self.objects.get(CLUSTER, NAME).await?;
-        let mut managers = items(&cluster["metadata"]["managedFields"]).to_vec();
-        for entry in managers.iter_mut().filter(|it| it["manager"] == "kubectl") {
-            entry["manager"] = json!(MANAGER);
+        let mut managers = items(&cluster["metadata"]["managedFields"]).iter();
+        if let Some(entry) = managers.find(|it| it["manager"] == "kubectl") {
+            return self.fail(
+                Rule::AsSpecified,
+                "hand-over",
+                &format!("kubectl still owns {entry}"),
+            );
         }
-        self.objects.merge(CLUSTER, NAME, json!({"metadata": {"managedFields": managers}})).await?;
         self.apply().await?;
         self.begin_work();
         self.settle().await
