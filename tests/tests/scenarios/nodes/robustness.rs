@@ -1,6 +1,14 @@
 //! etcd's own robustness test judges a cluster that loses a node, and that the operator heals and changes.
 //!
 //! The traffic, the model and the checks are in `tests/programs/robustness`.
+//!
+//! | It fails if | Then read |
+//! |---|---|
+//! | the history is not linearizable | the line `does not fit`, which has the request, its time and the member's ID |
+//! | a watch, or a read of an earlier revision, differs from the model | the difference that etcd's checker prints |
+//! | a step has too little traffic, or the checker needs over two minutes or 3 GiB | the counts of each step; the cluster may have been down, or the machine overloaded |
+//! | the history also passes with serializable reads in place of linearizable ones | whether the first step had unanswered writes; without them, no client reached the member that was cut off |
+//! | a restore to a random revision of a step differs from the model in a key, value, mod revision, version or lease | the difference, and the restore's message |
 
 mod checker;
 
