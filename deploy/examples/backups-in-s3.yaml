@@ -22,6 +22,8 @@ spec:
       bucket: etcd-backups
       prefix: production
       endpoint: https://minio.example.com:9000
+      # Says that the endpoint would outlast this Kubernetes. Without that, the status cannot promise a rebuild.
+      site: Outside
       region: us-east-1
       credentialsSecret: backup-credentials
     schedule: "0 * * * *"
