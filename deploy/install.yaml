@@ -219,7 +219,7 @@ spec:
                         self.matches('[1-9]')
                   mode:
                     default: Join
-                    description: "Join: new members join the running etcd while it serves clients, and then the old members are removed. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
+                    description: "Join: new members join the running etcd while it serves clients. The old members stay until you confirm. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
                     enum:
                     - Join
                     - Copy
@@ -819,8 +819,8 @@ spec:
                         type: integer
                         x-kubernetes-validations:
                         - message: >-
-                            volumeSizeInMB must be more than 0, such as 10240, and large enough for
-                            maxBackups snapshots
+                            volumeSizeInMB must be more than 0, such as 10240, and large enough for the
+                            backups and the change log
                           rule: self > 0
                     required:
                     - volumeSizeInMB
@@ -1089,7 +1089,7 @@ spec:
                     description: |-
                       Take no scheduled backups. A Backup object, an upgrade, a recovery or the deletion of the cluster still triggers a backup.
 
-                      The alert about the age of backups is off, and the sidecar takes no backups to repair the store.
+                      The age of the newest backup is not checked, and the sidecar takes no backups to repair the store.
                     type: boolean
                   timeZone:
                     description: "Time zone of schedule, such as Europe/Berlin. Default: UTC."
@@ -2999,8 +2999,9 @@ spec:
                         type: integer
                       time:
                         description: >-
-                          A time, such as 2026-11-24T03:00:00Z. Without a change log, it selects the last
-                          backup that had finished by then. A time in the future is refused.
+                          A time, such as 2026-11-24T03:00:00Z. Without a change log, it is inexact, so
+                          you must accept the last backup that had finished by then. A time in the future is
+                          refused.
                         format: date-time
                         type: string
                     type: object
@@ -3313,7 +3314,7 @@ spec:
                                 self.matches('[1-9]')
                           mode:
                             default: Join
-                            description: "Join: new members join the running etcd while it serves clients, and then the old members are removed. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
+                            description: "Join: new members join the running etcd while it serves clients. The old members stay until you confirm. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
                             enum:
                             - Join
                             - Copy
@@ -5493,8 +5494,9 @@ spec:
                     type: integer
                   time:
                     description: >-
-                      A time, such as 2026-11-24T03:00:00Z. Without a change log, it selects the last
-                      backup that had finished by then. A time in the future is refused.
+                      A time, such as 2026-11-24T03:00:00Z. Without a change log, it is inexact, so
+                      you must accept the last backup that had finished by then. A time in the future is
+                      refused.
                     format: date-time
                     type: string
                 type: object

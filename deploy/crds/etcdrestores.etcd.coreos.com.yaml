@@ -321,8 +321,9 @@ spec:
                     type: integer
                   time:
                     description: >-
-                      A time, such as 2026-11-24T03:00:00Z. Without a change log, it selects the last
-                      backup that had finished by then. A time in the future is refused.
+                      A time, such as 2026-11-24T03:00:00Z. Without a change log, it is inexact, so
+                      you must accept the last backup that had finished by then. A time in the future is
+                      refused.
                     format: date-time
                     type: string
                 type: object

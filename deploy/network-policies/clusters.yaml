@@ -65,11 +65,11 @@ spec:
         - podSelector:
             matchExpressions: [{key: etcd_node, operator: Exists}]
       ports: [{port: 2379}]
-    # The bucket, and the service with credentials for it. Write the port of your own S3 server or proxy here.
     # A sidecar that is being replaced stops once its successor answers.
     - to:
         - podSelector: {matchLabels: {app.kubernetes.io/component: backup-sidecar}}
       ports: [{port: 19999}]
+    # The bucket, and the service with credentials for it. Write the port of your own S3 server or proxy here.
     - ports: [{port: 443}]
     # EKS Pod Identity.
     - to: [{ipBlock: {cidr: 169.254.170.23/32}}, {ipBlock: {cidr: "fd00:ec2::23/128"}}]

@@ -367,7 +367,7 @@
   refused: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 10240}"
 - case: a volume of no size
   spec: {size: 3, backup: {pv: {volumeSizeInMB: 0}}}
-  refused: "volumeSizeInMB must be more than 0, such as 10240, and large enough for maxBackups snapshots"
+  refused: "volumeSizeInMB must be more than 0, such as 10240, and large enough for the backups and the change log"
 - case: a negative interval
   spec: {size: 3, backup: {storageType: S3, backupIntervalInSecond: -1}}
   refused: "backupIntervalInSecond must not be negative: set a number of seconds"

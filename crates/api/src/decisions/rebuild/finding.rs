@@ -97,7 +97,7 @@ impl fmt::Display for Finding {
                  be used: remove spec.restore.keySecret"
             ),
             Self::WithoutTls => f.write_str(
-                "the data was served only over TLS, but with this spec clients need no certificate: set spec.TLS",
+                "the data was served only over TLS, but with this spec clients need no certificate: turn on TLS",
             ),
             Self::AllowsPlainClients => f.write_str(
                 "the data was served only over TLS, but with plainClients: Allow clients need no certificate: set \

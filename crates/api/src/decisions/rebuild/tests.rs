@@ -55,8 +55,8 @@ fn each_change_that_brings_back_another_cluster_is_a_fault() {
     let with_users = json!({"TLS": {"auto": {}}, "auth": {"enabled": true}});
     let encrypted = json!({"backup": {"encryption": {"keySecret": "k"}}});
     for (before, after, words) in [
-        (&secure, &plain, "set spec.TLS"),
-        (&secure, &json!({"TLS": {"static": {"member": {"peerSecret": "p"}}}}), "set spec.TLS"),
+        (&secure, &plain, "turn on TLS"),
+        (&secure, &json!({"TLS": {"static": {"member": {"peerSecret": "p"}}}}), "turn on TLS"),
         (&secure, &open, "set Refuse"),
         (&open, &plain, ""),
         (&plain, &secure, ""),

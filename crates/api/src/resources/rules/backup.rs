@@ -147,7 +147,7 @@ pub(crate) const CLUSTER_NAME: [Rule; 1] = [Rule {
 
 pub(crate) const VOLUME_SIZE: [Rule; 1] = [Rule {
     rule: "self > 0",
-    message: "volumeSizeInMB must be more than 0, such as 10240, and large enough for maxBackups snapshots",
+    message: "volumeSizeInMB must be more than 0, such as 10240, and large enough for the backups and the change log",
 }];
 
 pub(crate) const BACKUP_INTERVAL: [Rule; 1] = [Rule {

@@ -25,7 +25,7 @@ pub struct AdoptPolicy {
     )]
     pub endpoints: Vec<String>,
 
-    /// Join: new members join the running etcd while it serves clients, and then the old members are removed. Copy:
+    /// Join: new members join the running etcd while it serves clients. The old members stay until you confirm. Copy:
     /// the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both
     /// directions.
     #[serde(default)]

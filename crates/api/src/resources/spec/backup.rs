@@ -70,7 +70,7 @@ pub struct BackupPolicy {
     /// Take no scheduled backups. A Backup object, an upgrade, a recovery or the deletion of the cluster still triggers
     /// a backup.
     ///
-    /// The alert about the age of backups is off, and the sidecar takes no backups to repair the store.
+    /// The age of the newest backup is not checked, and the sidecar takes no backups to repair the store.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suspend: bool,
 

@@ -67,8 +67,8 @@ pub struct RestoreTarget {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
 
-    /// A time, such as 2026-11-24T03:00:00Z. Without a change log, it selects the last backup that had finished by
-    /// then. A time in the future is refused.
+    /// A time, such as 2026-11-24T03:00:00Z. Without a change log, it is inexact, so you must accept the last backup
+    /// that had finished by then. A time in the future is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
 }
