@@ -42,7 +42,10 @@ impl World {
         let extras = Extras { users: etcd::users(&mut self.live.client).await?, alarm };
         etcd::raise(&mut self.live.client, alarm).await?;
         let mut output = self.call(&once(self)).await?;
-        let asks_for_uid = |output: &Output| !output.is_ok() && output.stderr.contains("--uid");
+        // After a stored backup, that flag is from a warning about the earlier etcd.
+        let asks_for_uid = |output: &Output| {
+            !output.is_ok() && !output.json["id"].is_string() && output.stderr.contains("--uid")
+        };
         if asks_for_uid(&output) && self.has_other_history() {
             self.uid = Some(self.name("advised"));
             output = self.call(&once(self)).await?;
