@@ -119,13 +119,16 @@ fn is_other_etcd(later: &Backup, earlier: &Manifest) -> bool {
         return false;
     }
     let index = later.stored.raft_applied_index;
-    // Releases up to 0.1.2 have counted the record that holds a raised revision as a key.
-    let miscounted = u64::from(shows_restore(earlier.revision, earlier.raft_applied_index));
+    let is_restored = shows_restore(earlier.revision, earlier.raft_applied_index);
+    let counts = earlier.counts.live_keys.zip(later.live_keys);
     index.is_some_and(|index| index < earlier.raft_applied_index)
-        || later
-            .live_keys
-            .zip(earlier.counts.live_keys)
-            .is_some_and(|(after, before)| after.abs_diff(before) > miscounted)
+        || counts.is_some_and(|(before, after)| has_other_keys(before, after, is_restored))
+}
+
+/// Releases up to 0.1.2 have counted one key too many in a restored etcd, and a manifest does not name its release.
+fn has_other_keys(before: u64, after: u64, is_restored: bool) -> bool {
+    let is_corrected = is_restored && before.checked_sub(1) == Some(after);
+    before != after && !is_corrected
 }
 
 /// Whether the log was running at the wanted time, and shows the plan's revision for it.
@@ -163,4 +166,18 @@ fn jump_back_before_backup(backup: &Backup) -> Option<Timestamp> {
     let latest_stored = backup.follows.as_ref()?.seen(backup.archive.uid())?.last?.time;
     (latest_stored.duration_since(backup.stored.finish_time) > ID_TOLERANCE)
         .then_some(latest_stored)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_corrected_count_of_a_restored_etcd_may_differ() {
+        assert_eq!(
+            [2, 3, 4, 5].map(|after| has_other_keys(4, after, true)),
+            [true, false, false, true]
+        );
+        assert_eq!([3, 4].map(|after| has_other_keys(4, after, false)), [true, false]);
+    }
 }
