@@ -22,8 +22,9 @@ mod side;
 use std::collections::{BTreeMap, BTreeSet};
 
 use archive::deleting::{keep, retention::Policy};
-use archive::formats::layout::{ArchivePath, BackupId};
-use archive::listing::{catalogue::Listed, inventory::Usability};
+use archive::formats::layout::{ArchivePath, BackupId, Raised};
+use archive::listing::catalogue::{self, Listed};
+use archive::listing::inventory::Usability;
 use archive::{Error, Result};
 use archive_reader::{Backup, Catalog, Inventory, State};
 use futures::future::join_all;
@@ -335,8 +336,16 @@ impl Copier {
         {
             keep::hold(&to.store, archive, id, since).await?;
         }
+        let copied: Vec<_> = copy.into_iter().flat_map(restores).collect();
+        for raised in restores(first).filter(|it| !copied.contains(it)) {
+            catalogue::record_restore(&to.store, archive, id, raised).await?;
+        }
         Ok(())
     }
+}
+
+fn restores(backup: &Backup) -> impl Iterator<Item = Raised> {
+    backup.listed.iter().flat_map(Listed::restores)
 }
 
 /// The same bytes from the other store would fail the drill, too.
@@ -369,13 +378,10 @@ async fn repair(
             .push(format!("the damaged backup {id} in {name} was not repaired: {obstacle}"));
         return Ok(());
     }
-    let listed = archive::listing::catalogue::list_in(&bad.store, archive, id.start()).await?;
+    let listed = catalogue::list_in(&bad.store, archive, id.start()).await?;
     // The damaged backup may be the only one with intact attachments.
-    let attached = archive::listing::catalogue::read(&good.store, archive, id)
-        .await?
-        .manifest
-        .attachments
-        .into_valid();
+    let attached =
+        catalogue::read(&good.store, archive, id).await?.manifest.attachments.into_valid();
     attachments::copy(bad, good, archive, id, attached).await?;
     archive::deleting::prune::delete(&bad.store, archive, id).await?;
     fault::point("mid-repair");

@@ -180,3 +180,19 @@ async fn the_revision_stays_only_on_request_and_the_history_has_its_own_flag() {
         assert_eq!(earlier.code == Some(0), has_history, "{more:?}: {earlier:?}");
     }
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_record_of_a_restore_reaches_a_copy_that_already_has_the_backup() {
+    let log = Followed::in_a_folder().await;
+    let (first, far) = (&log.archive, Archive::in_a_folder());
+    first.take(&log.cluster, &[]).await;
+    first.json(&["copy", "--to", far.url()]).await;
+    assert!(!far.has_record("raised-"));
+    let name = "raised-000000003b9aca02-0000000000000009.json";
+    std::fs::write(first.file("data.db.gz").with_file_name(name), "{}").unwrap();
+
+    first.json(&["copy", "--to", far.url()]).await;
+
+    assert!(far.has_record(name));
+}

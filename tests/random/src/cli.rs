@@ -16,7 +16,7 @@
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `Exact` | Returned data equals the ledger at the reported revision. That is the requested moment, unless the user has accepted another. After `run` or `fetch`, etcd's revision exceeds every stored one, and after `run` those of earlier runs from the same writable store, unless the user has passed a number or `--keep-revisions` |
+//! | `Exact` | Returned data equals the ledger at the reported revision. That is the requested moment, unless the user has accepted another. After `run` or `fetch`, etcd's revision exceeds every stored one, and after `run` those of earlier runs from the same writable store or its source, unless the user has passed a number or `--keep-revisions` |
 //! | `LaterData` | `latest` is the latest state of which the store has any sign, unless the user has accepted an earlier one. With `--uid` or `--backup`, it is the latest state within that limit, and the command warns of later ones |
 //! | `Advised` | A refusal that `--strict=false --allow-inexact` would end names flags. With them, the command succeeds or refuses for another doubt, and gives the data that it reports |
 //! | `Quiet` | A history without faults causes no refusal, also after a restore and from a file. A lock that has changed hands and a moment that is not stored are causes. The tester waits until a follower has compared a restored etcd with the earlier one |

@@ -97,6 +97,12 @@ impl World {
 
         let [from, to] = &mut self.stores;
         to.is_tampered |= from.is_tampered;
+        if output.is_ok() && !to.is_tampered {
+            for (backup, revision) in &from.raised {
+                let copied = to.raised.entry(backup.clone()).or_default();
+                *copied = (*revision).max(*copied);
+            }
+        }
         let is_new_damage = |it: &&Object| it.is_broken && !target.files.contains(&it.path);
         let spread: Vec<_> = to.contents.objects.iter().filter(is_new_damage).cloned().collect();
         // A gap in the source is now one in the copy.
