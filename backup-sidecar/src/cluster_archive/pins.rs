@@ -2,7 +2,8 @@
 //! in several requests.
 //!
 //! An object in the backup's folder records the pin. So it holds after a restart, for other sidecars, and for people
-//! who prune by hand. It is deleted with the backup. It is the only object that a read-only sidecar writes.
+//! who prune by hand. It is deleted with the backup. A read-only sidecar writes
+//! only pins, and the records of restores.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};

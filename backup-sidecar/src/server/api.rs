@@ -60,6 +60,9 @@ impl Api {
             .route("/v1/backups/{id}/manifest", get(backups::manifest))
             // Protects the backup from retention, or lifts that protection (204).
             .route("/v1/backups/{id}/keep", put(backups::keep).delete(backups::keep))
+            // Reserves revisions for the new cluster `?by=UID`, above those of all backups and earlier restores of the name.
+            // Returns the first, and the same when it is repeated.
+            .route("/v1/backups/{id}/raised", put(backups::reserve_revisions))
             // Records the verdict of a drill (`api::init_protocol::drill`).
             .route("/v1/backups/{id}/drill", put(drills::record))
             // Takes the `etcdClusterId` and `endpoints` of a restored cluster (204). For three minutes, that ID

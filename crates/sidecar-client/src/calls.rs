@@ -259,6 +259,17 @@ impl SidecarClient {
         }
     }
 
+    /// Returns the revision at which the new cluster with the UID `by` may continue from this backup.
+    pub async fn reserve_revisions(
+        &self,
+        id: &str,
+        uid: Option<&str>,
+        by: &str,
+    ) -> Result<i64, SidecarError> {
+        let path = format!("/v1/backups/{id}/raised?by={by}&uid={}", uid.unwrap_or_default());
+        self.read(Method::PUT, &path, None, ANSWER + SLACK).await
+    }
+
     /// Removes one stored backup, if it exists.
     pub async fn remove(&self, id: &str) -> Result<(), SidecarError> {
         self.delete(&format!("/v1/backups/{id}"), ANSWER).await

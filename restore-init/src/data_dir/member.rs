@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use archive::{base::digest::Digest, formats::manifest};
+use archive::formats::{layout::Raised, manifest};
 
 use crate::problem::RestoreError;
 
@@ -37,11 +37,6 @@ impl Member {
 
 fn random_token() -> String {
     format!("restored-{:016x}", fastrand::u64(..))
-}
-
-fn restore_number(token: &str) -> u64 {
-    let digest = Digest::of(token.as_bytes());
-    digest.as_bytes().first_chunk().copied().map_or_default(u64::from_be_bytes)
 }
 
 #[derive(Debug, Default, clap::Args)]
@@ -138,7 +133,7 @@ impl MemberFlags {
             name: name.to_owned(),
             token: self.token.clone(),
             has_random_token: self.has_random_token,
-            restore: restore_number(&self.token),
+            restore: Raised::number_of(&self.token),
             peer_urls,
         }
     }

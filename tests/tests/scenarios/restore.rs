@@ -66,12 +66,11 @@ fn files(folder: &Path) -> Result<BTreeSet<(String, u64)>> {
     Ok(found)
 }
 
-/// Checks that no file of an archive was changed, and that the only new files are those that protect a backup.
+/// Checks that no file of an archive was changed, and that the only new files protect a backup or record its restore.
 fn only_protected(before: &BTreeSet<(String, u64)>, after: &BTreeSet<(String, u64)>) -> Result<()> {
     let changed: Vec<_> = before.difference(after).collect();
     ensure!(changed.is_empty(), "the source's archive was changed: {changed:?}");
-    let is_protection = |path: &str| path.rsplit('/').next().is_some_and(is_protection);
-    let new: Vec<_> = after.difference(before).filter(|(path, _)| !is_protection(path)).collect();
+    let new: Vec<_> = after.difference(before).filter(|(path, _)| !is_marker(path)).collect();
     ensure!(new.is_empty(), "the source's archive has other new files: {new:?}");
     Ok(())
 }
@@ -123,8 +122,15 @@ async fn under_another_name_while_the_source_runs_its_archive_is_not_touched() -
         let archive = backup_volume(sandbox, "kv").await?.context("no volume")?;
         let stored = files(&archive)?;
         let restore = json!({"backupClusterName": "kv"});
-        let (copy, _) = restored(sandbox, "copy", 3, volume_policy(), restore).await?;
+        let (copy, _) = restored(sandbox, "copy", 3, volume_policy(), restore.clone()).await?;
         same(&before, &all_keys(&copy).await?)?;
+        let seen = copy.client().await?.put(b"only/here", b"1").await?;
+        let (again, _) = restored(sandbox, "again", 1, volume_policy(), restore).await?;
+        let next = again.client().await?.put(b"only/here", b"2").await?;
+        ensure!(
+            next > seen + 500_000_000,
+            "the second restore continues at {next}, and the first at {seen}"
+        );
         only_protected(&stored, &files(&archive)?)?;
         source.ready(1).await?;
         writer.finish().await.map(drop)
@@ -182,6 +188,11 @@ async fn changed_before_it_started(sandbox: &Sandbox, backup: Value) -> Result<T
 /// Whether the pod is a member, and not the restore server.
 fn is_member(pod: &Pod) -> bool {
     pod.labels().get(labels::COMPONENT).is_none_or(|it| it != labels::COMPONENT_READER)
+}
+
+/// Whether a restore may add this file to its source.
+fn is_marker(path: &str) -> bool {
+    path.rsplit('/').next().is_some_and(|name| is_protection(name) || name.starts_with("raised-"))
 }
 
 fn is_protection(name: &str) -> bool {

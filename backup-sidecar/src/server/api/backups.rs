@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::sidecar_protocol::BackupList;
-use archive::formats::layout::{BackupId, LATEST};
+use archive::formats::layout::{BackupId, LATEST, Raised};
 use axum::body::Body;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
@@ -149,6 +149,22 @@ pub(super) async fn manifest(
     let bytes = stores.holder(id, uid).await?.manifest(id, uid, parameters.pins()?).await?;
     let headers = [(header::CONTENT_TYPE, "application/json".to_owned())];
     answer(StatusCode::OK, headers, Body::from(bytes))
+}
+
+/// Like a pin, this also works on a restore server.
+pub(super) async fn reserve_revisions(
+    State(api): State<Api>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Failure> {
+    let (id, parameters) = (id.parse()?, Parameters::of(query.as_deref()));
+    let by =
+        parameters.text("by").ok_or_else(|| Failure::bad("pass the new cluster's UID in `by`"))?;
+    let (stores, uid) = (api.stores(&parameters)?, parameters.text("uid"));
+    let restore = Raised::number_of(by);
+    let revision = stores.catalog().await?.revision_for(restore);
+    stores.holder(id, uid).await?.record_restore(id, uid, Raised { revision, restore }).await?;
+    json(StatusCode::OK, &revision)
 }
 
 /// Keeps a backup permanently (PUT), or leaves it to retention again (DELETE).

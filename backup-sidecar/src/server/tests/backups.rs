@@ -333,3 +333,18 @@ async fn a_backup_is_kept_for_good_until_that_is_ended_also_of_an_earlier_cluste
     let unknown = site.ask(Method::PUT, "/v1/backups/000000000001e240-20261122T164906Z/keep").await;
     assert_eq!(unknown.error(), (404, "NotFound".into()));
 }
+
+#[tokio::test]
+async fn each_new_cluster_gets_its_own_revisions_and_keeps_them() {
+    let (site, all) = site().await;
+    let mut revisions = Vec::new();
+    for (backup, query) in
+        [(0, "by=a"), (0, "by=a"), (2, "by=b&uid=earlier"), (0, "by=c"), (0, "by=b")]
+    {
+        let path = format!("/v1/backups/{}/raised?{query}", all[backup].id);
+        revisions.push(site.ask(Method::PUT, &path).await.json::<u64>());
+    }
+    assert_eq!(revisions, [1, 1, 2, 3, 2].map(|jumps| 900 + jumps * 1_000_000_000));
+    let unknown = "/v1/backups/000000000001e240-20261122T164906Z/raised?by=d";
+    assert_eq!(site.ask(Method::PUT, unknown).await.error(), (404, "NotFound".into()));
+}

@@ -11,6 +11,7 @@ use archive::{Error, Result};
 use crate::base::cluster_name::has_same_name;
 use crate::base::error::{self, why_unwritten};
 use crate::base::revision_jump::{has_jumped, jumps_beyond};
+use crate::inventory::catalog::Catalog;
 use crate::listing::reader::Reader;
 use crate::planning::caveats::unreadable_folders::{is_later_backup, is_of_other_uid};
 use crate::planning::restore_plan::RestorePlan;
@@ -61,6 +62,13 @@ pub enum EarlierRestores {
 }
 
 impl EarlierRestores {
+    /// A revision far above them, and above the highest `stored` one.
+    fn unused_revision(self, mut restores: Vec<Raised>, stored: u64) -> u64 {
+        // A mistyped --bump-revision must not stop every later restore.
+        restores.retain(|it| it.revision <= HIGHEST_PLAUSIBLE);
+        stored.saturating_add(jumps_beyond(stored, self.highest(&restores, stored)))
+    }
+
     /// The highest revision at which one of them has continued, or 0. `stored` is the highest stored revision.
     fn highest(self, restores: &[Raised], stored: u64) -> u64 {
         let limit = match self {
@@ -75,6 +83,17 @@ impl EarlierRestores {
         };
         let revisions = restores.iter().map(|it| it.revision);
         revisions.filter(|it| limit.is_none_or(|limit| *it < limit)).max().unwrap_or_default()
+    }
+}
+
+impl Catalog {
+    /// The revision at which the restore with this number continues from these backups. It stays the same once it is
+    /// recorded, until the restored etcd has a backup here.
+    pub fn revision_for(&self, restore: u64) -> u64 {
+        let stored = self.backups.iter().map(|backup| backup.id.revision()).max();
+        let listed = self.backups.iter().filter_map(|backup| backup.listed.as_ref());
+        let restores = listed.flat_map(Listed::restores).collect();
+        EarlierRestores::Before(restore).unused_revision(restores, stored.unwrap_or_default())
     }
 }
 
@@ -120,7 +139,7 @@ impl Reader {
     /// A revision far above the plan's, and above those in the backups, change logs and restores of all UIDs with the
     /// plan's name, including those outside the scope. A sidecar names only its backups.
     async fn unused_revision(&self, plan: &RestorePlan, earlier: EarlierRestores) -> Result<u64> {
-        let (stored, mut restores) = self.ends_of_name(plan).await?;
+        let (stored, restores) = self.ends_of_name(plan).await?;
         // The manifest also knows the archives that have expired since, or that this store never had.
         let ends = [stored, plan.manifest.follows.valid().cloned().unwrap_or_default()];
         let highest = ends.iter().filter_map(Follows::highest_revision);
@@ -128,9 +147,7 @@ impl Reader {
         if highest > HIGHEST_PLAUSIBLE {
             return Err(unknown(format!("{highest} is implausible")));
         }
-        // A mistyped --bump-revision must not stop every later restore.
-        restores.retain(|it| it.revision <= HIGHEST_PLAUSIBLE);
-        Ok(highest + jumps_beyond(highest, earlier.highest(&restores, highest)))
+        Ok(earlier.unused_revision(restores, highest))
     }
 
     async fn ends_of_name(&self, plan: &RestorePlan) -> Result<(Follows, Vec<Raised>)> {

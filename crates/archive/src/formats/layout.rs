@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     base::{
+        digest::Digest,
         key::{Key, check_segment},
         time,
     },
@@ -249,6 +250,14 @@ pub struct Raised {
     pub revision: u64,
     /// Identifies the restore. Members that are restored together have the same number.
     pub restore: u64,
+}
+
+impl Raised {
+    /// The number of the restore with this name: the members' token, or the UID of a new Cluster.
+    pub fn number_of(name: &str) -> u64 {
+        let digest = Digest::of(name.as_bytes());
+        digest.as_bytes().first_chunk().copied().map_or_default(u64::from_be_bytes)
+    }
 }
 
 /// The parts of the key of an object.

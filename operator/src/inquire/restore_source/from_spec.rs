@@ -9,8 +9,11 @@
 
 use std::sync::Arc;
 
+use api::init_protocol::restore_report::REVISION_JUMP;
+use api::names::labels::REHEARSAL;
 use api::resources::{PinnedBackup, status::LastRestoreStatus};
-use api::sidecar_protocol::Purpose;
+use api::sidecar_protocol::{Purpose, StoredBackup};
+use kube::ResourceExt;
 use planner::{BackupRef, RestoreSource};
 
 use crate::apply::sidecar::BackupContext;
@@ -75,16 +78,36 @@ async fn select_and_pin(
     // restored. It is not pinned.
     let older_backup_id = selected.previous;
     pin.pinned(&backup.id, older_backup_id, clock::now());
+    let used = Box::pin(reserve_revisions(current, &server, &selected.backup)).await?;
     let details = SelectedBackup {
         message: copy::message(current, &backup).unwrap_or(message),
-        // The highest revision in any backup under the source cluster's name, not only in the selected one. The
-        // restored cluster continues `REVISION_JUMP` above it, unless the spec keeps the revisions. That margin covers
-        // later revisions that clients have seen, including those in change logs.
-        highest: selected.highest_revision,
+        // The highest revision under the source cluster's name, not only in the selected backup. The restored cluster
+        // continues `REVISION_JUMP` above it, unless the spec keeps the revisions. That margin covers later revisions
+        // that clients have seen, including those in change logs.
+        highest: selected.highest_revision.max(used),
         asked: restore::asked(&current.cluster, &ctx.memory.defaults),
         revision: last_revision,
     };
     Ok((backup, details))
+}
+
+/// Returns the revision that earlier restores of the source's name may have reached, even without a backup. A rehearsal
+/// has no clients, and leaves nothing but pins in production's store.
+async fn reserve_revisions(
+    current: &ClusterState,
+    server: &SidecarClient,
+    backup: &StoredBackup,
+) -> Result<i64, NoData> {
+    if current.cluster.labels().contains_key(REHEARSAL) {
+        return Ok(0);
+    }
+    let (id, by) = (&backup.id, current.cluster.uid().unwrap_or_default());
+    match server.reserve_revisions(id, Some(&backup.cluster_uid), &by).await {
+        Ok(first) => Ok(first.saturating_sub_unsigned(REVISION_JUMP)),
+        Err(error) => Err(NoData::Waiting(format!(
+            "backup {id} was selected, but its restore cannot be recorded: {error}"
+        ))),
+    }
 }
 
 async fn connect(

@@ -59,8 +59,7 @@ async fn what_cannot_be_restored_is_refused_with_a_sentence_and_nothing_is_chang
         }
         ensure!(empty.status().await?.phase == Some(Phase::Failed), "the phase is not Failed");
         let now = store.archive(sandbox, &source).await?;
-        let is_protection = |file: &&String| file.contains(super::PROTECTION);
-        let more: Vec<_> = now.difference(&stored).filter(|file| !is_protection(file)).collect();
+        let more: Vec<_> = now.difference(&stored).filter(|file| !super::is_marker(file)).collect();
         ensure!(more.is_empty() && now.is_superset(&stored), "{stored:?} became {now:?}");
         source.ready(1).await.map(drop)
     })
