@@ -16,6 +16,7 @@ pub(crate) mod merged;
 pub(crate) mod needed;
 mod pages;
 mod pins;
+mod raised;
 pub(crate) mod small_backups;
 pub(crate) mod stored_spec;
 pub(crate) mod survey;
@@ -27,7 +28,7 @@ use api::sidecar_protocol::store_identity;
 use archive::base::digest::Digest;
 use archive::deleting::keep;
 use archive::formats::keyed::Keyed;
-use archive::formats::layout::{ArchivePath, BackupId, Raised};
+use archive::formats::layout::{ArchivePath, BackupId};
 use archive::formats::manifest::Manifest;
 use archive::listing::catalogue::{self, Committed};
 use archive::listing::inventory::{Obstacle, Usability};
@@ -269,21 +270,6 @@ impl ClusterArchive {
         // With encryption keys, the manifest is returned only if one of them has signed it.
         let (_parsed, bytes) = catalogue::read_with_bytes(&*self.store, &archive, id).await?;
         Ok(bytes)
-    }
-
-    /// A store that refuses the record is only logged, because read-only credentials are enough for a restore.
-    pub(crate) async fn record_restore(
-        &self,
-        id: BackupId,
-        uid: Option<&str>,
-        raised: Raised,
-    ) -> Result<()> {
-        let archive = self.archive_of(uid)?;
-        self.store.head(&archive.manifest(id)?).await?;
-        if let Err(error) = catalogue::record_restore(&*self.store, &archive, id, raised).await {
-            tracing::warn!(backup = %id, "cannot record the restore, so the next one may use the same revisions: {error}");
-        }
-        Ok(())
     }
 
     /// Streams the byte range `span` of a backup's data as it is stored: compressed, and perhaps encrypted.

@@ -84,3 +84,24 @@ async fn a_copy_that_is_ahead_of_the_usable_backups_but_not_current_is_inexact()
     assert_eq!(plan.revision, 8);
     assert!(plan.inexact.unwrap().starts_with("changes after revision 8 are missing"));
 }
+
+#[tokio::test]
+async fn each_store_gets_the_record_of_a_recovery_and_a_record_in_one_store_counts() {
+    const JUMP: u64 = 1_000_000_000;
+    let (world, far) = (World::new(), Arc::new(Objects::memory()));
+    let [older, newest, _] = manifests(&world);
+    for (store, manifest) in [(&world.store, &older), (&world.store, &newest), (&far, &older)] {
+        put(&**store, &world.archive, manifest, GZIPPED.into()).await;
+    }
+    let (first, second) =
+        (open(&world, world.store.clone(), "s3://near"), open(&world, far, "s3://far"));
+    let copy = CopyArchive::default();
+    copy.archive.set(second.clone()).unwrap();
+    let both = Stores { first: &first, copy: Some(&copy) };
+    let only_copy = Stores { first: &second, copy: None };
+
+    both.record_own_restore(JUMP + 8).await.unwrap();
+    assert_eq!(first.catalog().await.unwrap().revision_for(0), 2 * JUMP + 8);
+    assert_eq!(only_copy.reserve_revisions(older.id, None, "a").await.unwrap(), 2 * JUMP + 7);
+    assert_eq!(both.reserve_revisions(newest.id, None, "b").await.unwrap(), 3 * JUMP + 8);
+}

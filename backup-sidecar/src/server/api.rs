@@ -63,6 +63,8 @@ impl Api {
             // Reserves revisions for the new cluster `?by=UID`, above those of all backups and earlier restores of the name.
             // Returns the first, and the same when it is repeated.
             .route("/v1/backups/{id}/raised", put(backups::reserve_revisions))
+            // Records in each store that this cluster continues at `?revision=N` after a restore (204).
+            .route("/v1/raised", put(backups::record_own_restore))
             // Records the verdict of a drill (`api::init_protocol::drill`).
             .route("/v1/backups/{id}/drill", put(drills::record))
             // Takes the `etcdClusterId` and `endpoints` of a restored cluster (204). For three minutes, that ID

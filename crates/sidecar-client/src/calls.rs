@@ -27,6 +27,8 @@ pub(crate) const WAIT: Duration = Duration::from_secs(30);
 pub(crate) const SLACK: Duration = Duration::from_secs(10);
 /// A store that works takes a few MiB within this time. A restore does not wait longer for one that does not.
 const FLUSH: Duration = Duration::from_secs(15);
+/// The sidecar lists its backups and writes an empty marker, while a cluster waits for its restore.
+const RESTORE_RECORD: Duration = Duration::from_secs(5);
 /// The sidecar deletes many objects.
 const REMOVAL: Duration = Duration::from_secs(30);
 /// Backups in one answer: some 3 MB.
@@ -259,7 +261,7 @@ impl SidecarClient {
         }
     }
 
-    /// Returns the revision at which the new cluster with the UID `by` may continue from this backup.
+    /// Returns the revision at which the restore with the unique name `by` may continue from this backup.
     pub async fn reserve_revisions(
         &self,
         id: &str,
@@ -268,6 +270,12 @@ impl SidecarClient {
     ) -> Result<i64, SidecarError> {
         let path = format!("/v1/backups/{id}/raised?by={by}&uid={}", uid.unwrap_or_default());
         self.read(Method::PUT, &path, None, ANSWER + SLACK).await
+    }
+
+    /// Records that the sidecar's own cluster continues at this revision after a restore.
+    pub async fn record_own_restore(&self, revision: i64) -> Result<(), SidecarError> {
+        let path = format!("/v1/raised?revision={revision}");
+        self.call(Method::PUT, &path, None, RESTORE_RECORD).await.map(drop)
     }
 
     /// Removes one stored backup, if it exists.

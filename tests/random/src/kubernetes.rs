@@ -48,6 +48,8 @@
 //!
 //! `tenants.rs` has the rule for declared users, and the fixed plan `tenants.json` each of their changes.
 //!
+//! `revisions.rs` has the rule for the revision after a restore.
+//!
 //! `full.rs` has the rule for a full etcd. Only the fixed plan `full-database.json` reaches it.
 //!
 //! The window is 30 seconds with a change log, and 75 seconds for the copy. Without a log, it begins at the newest
@@ -94,6 +96,7 @@ mod rebuildable;
 mod rehearsal;
 mod requests;
 mod revert;
+mod revisions;
 mod settle;
 mod setup;
 mod site;

@@ -127,6 +127,37 @@ async fn members_that_are_lost_before_the_first_backup_never_return_empty() -> R
     .await
 }
 
+/// `suspend` keeps each restored etcd from getting its first backup.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_rebuild_continues_above_restores_that_have_no_backup() -> Result<()> {
+    Sandbox::run("from-git-revisions", async |sandbox| {
+        let site = Site::new(sandbox).await?;
+        let suspended =
+            [("backup.suspend", json!(true)), ("backup.changeLog", json!({"enabled": false}))];
+        let mut cluster = site.apply("kv", &[]).await?;
+        let keys = site.write(&cluster).await?;
+        sandbox.plugin(&["backup", "kv"]).await?;
+        cluster
+            .change(json!({"backup": {"suspend": true, "changeLog": {"enabled": false}}}))
+            .await?;
+        for restore in ["a recovery", "a repeat of the rebuild"] {
+            lose(sandbox, &cluster, &cluster.ready(1).await?.pods).await?;
+            cluster.until(restore, TIMEOUT, |status| status.recoveries > 0).await?;
+            has(&cluster, &keys).await?;
+            let seen = cluster.client().await?.put(b"lost", b"1").await?;
+            site.lose(&cluster).await?;
+            cluster = site.apply("kv", &suspended).await?;
+            sandbox.resolve(&cluster, "source-stopped").await?;
+            has(&cluster, &keys).await?;
+            let next = cluster.client().await?.put(b"lost", b"2").await?;
+            ensure!(next > seen + 500_000_000, "{restore} reached {seen}, and the rebuild {next}");
+        }
+        Ok(())
+    })
+    .await
+}
+
 /// The three clusters wait side by side.
 #[tokio::test]
 #[ignore = "runs with --all"]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::sidecar_protocol::BackupList;
-use archive::formats::layout::{BackupId, LATEST, Raised};
+use archive::formats::layout::{BackupId, LATEST};
 use axum::body::Body;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
@@ -161,10 +161,19 @@ pub(super) async fn reserve_revisions(
     let by =
         parameters.text("by").ok_or_else(|| Failure::bad("pass the new cluster's UID in `by`"))?;
     let (stores, uid) = (api.stores(&parameters)?, parameters.text("uid"));
-    let restore = Raised::number_of(by);
-    let revision = stores.catalog().await?.revision_for(restore);
-    stores.holder(id, uid).await?.record_restore(id, uid, Raised { revision, restore }).await?;
-    json(StatusCode::OK, &revision)
+    json(StatusCode::OK, &stores.reserve_revisions(id, uid, by).await?)
+}
+
+pub(super) async fn record_own_restore(
+    State(api): State<Api>,
+    RawQuery(query): RawQuery,
+) -> Result<StatusCode, Failure> {
+    api.check_may_write()?;
+    let parameters = Parameters::of(query.as_deref());
+    let missing = || Failure::bad("pass the restored etcd's first revision in `revision`");
+    let revision = parameters.number("revision")?.ok_or_else(missing)?;
+    api.stores(&parameters)?.record_own_restore(revision).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Keeps a backup permanently (PUT), or leaves it to retention again (DELETE).

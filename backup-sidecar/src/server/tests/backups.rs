@@ -348,3 +348,16 @@ async fn each_new_cluster_gets_its_own_revisions_and_keeps_them() {
     let unknown = "/v1/backups/000000000001e240-20261122T164906Z/raised?by=d";
     assert_eq!(site.ask(Method::PUT, unknown).await.error(), (404, "NotFound".into()));
 }
+
+#[tokio::test]
+async fn a_new_cluster_continues_above_a_recovery_that_has_no_backup() {
+    let (site, all) = site().await;
+    let recorded = site.ask(Method::PUT, "/v1/raised?revision=1000000900").await;
+    assert_eq!(recorded.status.as_u16(), 204);
+    let path = format!("/v1/backups/{}/raised?by=a", all[1].id);
+    assert_eq!(site.ask(Method::PUT, &path).await.json::<u64>(), 2_000_000_900);
+    for query in ["", "?revision=-1"] {
+        let refused = site.ask(Method::PUT, &format!("/v1/raised{query}")).await;
+        assert_eq!(refused.error(), (400, "BadInput".into()));
+    }
+}

@@ -79,14 +79,19 @@ impl StepRunner<'_> {
         let up_to = recorded.and_then(|restore| restore.revision);
         let kind = RestoreKind::of(self.current);
         let (name, namespace) = (&self.cluster.name.name, &self.cluster.name.namespace);
+        let raised_to = raised_by.map(|by| backup.revision.saturating_add(by));
+        let reader = || (objects::restore_reader_host(name, namespace), uid_in(&backup.location));
         let (host, uid) = match kind.server() {
             Server::Sidecar => {
-                self.flush_log().await;
+                tokio::join!(self.flush_log(), self.store_first_revision(raised_to));
                 (objects::backup_sidecar_host(name, namespace), None)
             }
-            Server::ForSpec | Server::ForRequest => {
-                (objects::restore_reader_host(name, namespace), uid_in(&backup.location))
+            Server::ForRequest => {
+                self.store_first_revision(raised_to).await;
+                reader()
             }
+            // The cluster has no backup yet. Its revisions were reserved in the source's store.
+            Server::ForSpec => reader(),
         };
         let origin = RestoreOrigin {
             backup: backup.id.clone(),
@@ -111,6 +116,16 @@ impl StepRunner<'_> {
         if let Err(error) = sidecar.flush_log().await {
             let name = &self.cluster.name.name;
             tracing::warn!(name, %error, "the newest changes may be missing from the restored data");
+        }
+    }
+
+    /// Lets a rebuild continue above the restored etcd, even if that is lost with the status before its first backup.
+    /// A store that refuses this must not keep the cluster from coming back either.
+    async fn store_first_revision(&self, revision: Option<i64>) {
+        let (Some(sidecar), Some(revision)) = (&self.sidecar, revision) else { return };
+        if let Err(error) = sidecar.record_own_restore(revision).await {
+            let name = &self.cluster.name.name;
+            tracing::warn!(name, %error, "a rebuild before the next backup may use the restored etcd's revisions again");
         }
     }
 

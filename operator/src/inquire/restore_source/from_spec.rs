@@ -78,7 +78,7 @@ async fn select_and_pin(
     // restored. It is not pinned.
     let older_backup_id = selected.previous;
     pin.pinned(&backup.id, older_backup_id, clock::now());
-    let used = Box::pin(reserve_revisions(current, &server, &selected.backup)).await?;
+    let used = Box::pin(reserve_revisions(current, origin, &server, &selected.backup)).await?;
     let details = SelectedBackup {
         message: copy::message(current, &backup).unwrap_or(message),
         // The highest revision under the source cluster's name, not only in the selected backup. The restored cluster
@@ -95,13 +95,16 @@ async fn select_and_pin(
 /// has no clients, and leaves nothing but pins in production's store.
 async fn reserve_revisions(
     current: &ClusterState,
+    origin: Option<&LastRestoreStatus>,
     server: &SidecarClient,
     backup: &StoredBackup,
 ) -> Result<i64, NoData> {
     if current.cluster.labels().contains_key(REHEARSAL) {
         return Ok(0);
     }
-    let (id, by) = (&backup.id, current.cluster.uid().unwrap_or_default());
+    let (id, uid) = (&backup.id, current.cluster.uid().unwrap_or_default());
+    // A repeat needs other revisions than the restore before it.
+    let by = origin.map_or_else(|| uid.clone(), |last| format!("{uid}-after-{}", last.revision));
     match server.reserve_revisions(id, Some(&backup.cluster_uid), &by).await {
         Ok(first) => Ok(first.saturating_sub_unsigned(REVISION_JUMP)),
         Err(error) => Err(NoData::Waiting(format!(

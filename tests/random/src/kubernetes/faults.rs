@@ -57,7 +57,7 @@ impl World<'_> {
         if !self.is_at_rest() {
             self.expect_anything();
         }
-        self.is_exposed = true;
+        (self.is_exposed, self.may_repeat_revisions) = (true, true);
         self.disturb();
         self.note_fault();
     }

@@ -34,6 +34,7 @@ impl World<'_> {
         let volume = self.volume(&member).await?;
         let [data, copy] = ["data", "copy"].map(|name| volume.join(name));
         let copied = self.ledger.current();
+        self.may_repeat_revisions = true;
         self.copy_while_hibernated(&data, &copy, copied).await?;
         let abandoned = self.write_and_back_up(5).await?;
         self.copy_while_hibernated(&copy, &data, copied).await?;

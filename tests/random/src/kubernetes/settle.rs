@@ -141,6 +141,7 @@ impl World<'_> {
         let work = std::mem::take(&mut self.work);
         let restored = self.judge_restores(&work).await?;
         self.judge_data(&work, &restored)?;
+        self.judge_revisions(&work)?;
         self.judge_forecast(&work)?;
         Box::pin(self.judge_loss_report(&work)).await?;
         self.judge_backups(&work).await?;

@@ -80,6 +80,8 @@ pub struct World<'a> {
     pub last_fault: Option<Instant>,
     /// The stores may have nothing to recover from, and the status has not had the time to say so.
     pub is_exposed: bool,
+    /// A store has lost data, or a volume was reverted.
+    pub may_repeat_revisions: bool,
     /// The backups have been healthy, and only routine operations have followed.
     pub must_stay_healthy: bool,
     pub work: Work,
@@ -184,6 +186,7 @@ impl<'a> World<'a> {
             lost_keys: String::new(),
             last_fault: None,
             is_exposed: false,
+            may_repeat_revisions: false,
             must_stay_healthy: false,
             work: Work::default(),
             step: 0,
@@ -205,6 +208,7 @@ impl<'a> World<'a> {
             settled_policy: self.settled_policy.clone(),
             rivals: self.rivals,
             ledger: self.ledger.clone(),
+            may_repeat_revisions: self.may_repeat_revisions,
             step: self.step,
             // The two worlds must never write the same value.
             names: self.names + 1000,
