@@ -86,7 +86,7 @@ async fn a_copy_that_is_ahead_of_the_usable_backups_but_not_current_is_inexact()
 }
 
 #[tokio::test]
-async fn each_store_gets_the_record_of_a_recovery_and_a_record_in_one_store_counts() {
+async fn each_store_gets_the_record_of_a_restore_and_a_record_in_one_store_counts() {
     const JUMP: u64 = 1_000_000_000;
     let (world, far) = (World::new(), Arc::new(Objects::memory()));
     let [older, newest, _] = manifests(&world);
@@ -104,4 +104,5 @@ async fn each_store_gets_the_record_of_a_recovery_and_a_record_in_one_store_coun
     assert_eq!(first.catalog().await.unwrap().revision_for(0), 2 * JUMP + 8);
     assert_eq!(only_copy.reserve_revisions(older.id, None, "a").await.unwrap(), 2 * JUMP + 7);
     assert_eq!(both.reserve_revisions(newest.id, None, "b").await.unwrap(), 3 * JUMP + 8);
+    assert_eq!(second.catalog().await.unwrap().revision_for(0), 4 * JUMP + 7);
 }

@@ -60,7 +60,7 @@ impl Api {
             .route("/v1/backups/{id}/manifest", get(backups::manifest))
             // Protects the backup from retention, or lifts that protection (204).
             .route("/v1/backups/{id}/keep", put(backups::keep).delete(backups::keep))
-            // Reserves revisions for the new cluster `?by=UID`, above those of all backups and earlier restores of the name.
+            // Reserves revisions for the restore with the unique name `?by=NAME`, above those of all backups and earlier restores of the name.
             // Returns the first, and the same when it is repeated.
             .route("/v1/backups/{id}/raised", put(backups::reserve_revisions))
             // Records in each store that this cluster continues at `?revision=N` after a restore (204).

@@ -127,6 +127,11 @@ pub trait ArchiveSource: Debug + Send + Sync {
         Ok(())
     }
 
+    /// A sidecar does not list those records. It chooses and records the first revision of the restore with this number.
+    async fn reserve_revisions(&self, _: BackupId, _restore: u64) -> Result<Option<u64>> {
+        Ok(None)
+    }
+
     /// The data of a backup.
     fn data(&self, archive: &ArchivePath, manifest: &Manifest) -> Result<Arc<dyn Origin>>;
 

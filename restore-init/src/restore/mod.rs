@@ -38,7 +38,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use archive::{formats::layout::Raised, restoring::users::OtherUsers};
-use archive_reader::{DatabaseFile, Destination, EarlierRestores, Leased, Reader, RestorePlan};
+use archive_reader::{
+    DatabaseFile, Destination, EarlierRestores, Jump, Leased, Reader, RestorePlan,
+};
 use tokio::task::spawn_blocking;
 
 pub(crate) use report::{Outcome, Report};
@@ -152,7 +154,7 @@ async fn write(
     made.and(removed)
 }
 
-/// Finds the backup and the version of etcd, and checks them. Changes nothing.
+/// Finds the backup and the version of etcd, and checks them. Changes nothing on this machine.
 async fn prepare(
     config: &Config,
     report: &mut Report,
@@ -182,8 +184,12 @@ async fn prepare(
         let is_alone = member.others().is_empty();
         let earlier =
             if is_alone { EarlierRestores::All } else { EarlierRestores::Before(member.restore) };
-        by =
-            Some(Box::pin(reader.jump_distance(&mut plan, jump, earlier, config.is_strict)).await?);
+        let mut distance =
+            Box::pin(reader.jump_distance(&mut plan, jump, earlier, config.is_strict)).await?;
+        if jump == Jump::Auto && config.pins {
+            distance = reader.reserve_revisions(&mut plan, distance, member.restore).await;
+        }
+        by = Some(distance);
     }
     if !member.others().is_empty() {
         by = other_members::agree(config, &plan, &mut member, by);

@@ -52,6 +52,18 @@ async fn the_newest_backup_comes_from_the_sidecar() {
     target.check(V, &contents(V, original.place(), &[])).await;
 }
 
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_second_restore_from_the_sidecar_continues_above_the_first() {
+    let sidecar = Sidecar::start(&stored().await, []).await;
+    let mut revisions = Vec::new();
+    for target in [Target::new(), Target::new()] {
+        let report = exact(&sidecar, &target).args(["--allow-inexact"]).run().await.restored();
+        revisions.push(report.bumped_revision.unwrap());
+    }
+    assert_eq!(revisions[1], revisions[0] + 1_000_000_000);
+}
+
 fn data(backup: &Stored, from: usize) -> String {
     format!("/v1/backups/{}/data@{from}", backup.id())
 }

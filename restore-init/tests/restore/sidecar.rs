@@ -4,7 +4,10 @@ use std::{
     collections::VecDeque,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use axum::{
@@ -58,6 +61,7 @@ impl Sidecar {
             answers: Mutex::new(answers.into_iter().collect()),
             refusals: Mutex::default(),
             written: Mutex::new("Sun, 22 Nov 2026 16:49:06 GMT".to_owned()),
+            reservations: AtomicU64::default(),
         });
         let shared = Arc::clone(&served);
         let routes = Router::new().fallback(move |request: Request| async move {
@@ -97,6 +101,7 @@ struct Served {
     answers: Mutex<VecDeque<Answer>>,
     refusals: Mutex<u32>,
     written: Mutex<String>,
+    reservations: AtomicU64,
 }
 
 impl Served {
@@ -123,6 +128,10 @@ impl Served {
             _ if path.starts_with("/v1/log/") => {
                 let piece = self.log.join(path.trim_start_matches("/v1/log/"));
                 std::fs::read(piece).unwrap().into_response()
+            }
+            Some(what) if what.starts_with("raised?by=") && request.method() == Method::PUT => {
+                let jumps = self.reservations.fetch_add(1, Ordering::Relaxed) + 1;
+                (jumps * 1_000_000_000 + 1).to_string().into_response()
             }
             Some("manifest") => self.manifest.clone().into_response(),
             Some("data") if request.method() == Method::HEAD => {

@@ -158,8 +158,9 @@ pub(super) async fn reserve_revisions(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Failure> {
     let (id, parameters) = (id.parse()?, Parameters::of(query.as_deref()));
-    let by =
-        parameters.text("by").ok_or_else(|| Failure::bad("pass the new cluster's UID in `by`"))?;
+    let by = parameters
+        .text("by")
+        .ok_or_else(|| Failure::bad("pass a unique name for the restore in `by`"))?;
     let (stores, uid) = (api.stores(&parameters)?, parameters.text("uid"));
     json(StatusCode::OK, &stores.reserve_revisions(id, uid, by).await?)
 }

@@ -129,11 +129,22 @@ impl Reader {
     pub async fn record_restore(&self, plan: &mut RestorePlan, raised: Raised) {
         let recorded = self.source.record_restore(&plan.archive, plan.manifest.id, raised).await;
         if let Err(error) = recorded {
-            plan.warn(Code::Unpinned, format!(
-                "this restore could not be recorded in the store, so back up the restored etcd before you restore again: {}",
-                why_unwritten(&error)
-            ));
+            warn_of_missing_record(plan, &error);
         }
+    }
+
+    /// Adds the jumps that lead from the [`Self::jump_distance`] to the revisions that a sidecar reserves for this restore.
+    pub async fn reserve_revisions(
+        &self,
+        plan: &mut RestorePlan,
+        distance: u64,
+        restore: u64,
+    ) -> u64 {
+        let reserved = self.source.reserve_revisions(plan.manifest.id, restore).await;
+        let first =
+            reserved.inspect_err(|error| warn_of_missing_record(plan, error)).ok().flatten();
+        let missing = first.unwrap_or_default().saturating_sub(plan.revision + distance);
+        distance + missing.next_multiple_of(REVISION_JUMP)
     }
 
     /// A revision far above the plan's, and above those in the backups, change logs and restores of all UIDs with the
@@ -173,6 +184,13 @@ impl Reader {
         }
         Ok((ends, Vec::new()))
     }
+}
+
+fn warn_of_missing_record(plan: &mut RestorePlan, error: &Error) {
+    plan.warn(Code::Unpinned, format!(
+        "this restore could not be recorded in the store, so back up the restored etcd before you restore again: {}",
+        why_unwritten(error)
+    ));
 }
 
 fn unknown(detail: String) -> Error {

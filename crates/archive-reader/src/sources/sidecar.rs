@@ -138,6 +138,12 @@ impl ArchiveSource for SidecarSource {
         Ok(())
     }
 
+    async fn reserve_revisions(&self, id: BackupId, restore: u64) -> Result<Option<u64>> {
+        let (id, by) = (id.to_string(), format!("{restore:016x}"));
+        let first = self.ask(|| self.client.reserve_revisions(&id, self.uid(), &by)).await?;
+        Ok(Some(first.unsigned_abs()))
+    }
+
     fn data(&self, _: &ArchivePath, manifest: &Manifest) -> Result<Arc<dyn Origin>> {
         Ok(Arc::new(Data { source: self.clone(), id: manifest.id, size: manifest.stored.size }))
     }

@@ -79,19 +79,14 @@ impl StepRunner<'_> {
         let up_to = recorded.and_then(|restore| restore.revision);
         let kind = RestoreKind::of(self.current);
         let (name, namespace) = (&self.cluster.name.name, &self.cluster.name.namespace);
-        let raised_to = raised_by.map(|by| backup.revision.saturating_add(by));
-        let reader = || (objects::restore_reader_host(name, namespace), uid_in(&backup.location));
         let (host, uid) = match kind.server() {
             Server::Sidecar => {
-                tokio::join!(self.flush_log(), self.store_first_revision(raised_to));
+                self.flush_log().await;
                 (objects::backup_sidecar_host(name, namespace), None)
             }
-            Server::ForRequest => {
-                self.store_first_revision(raised_to).await;
-                reader()
+            Server::ForSpec | Server::ForRequest => {
+                (objects::restore_reader_host(name, namespace), uid_in(&backup.location))
             }
-            // The cluster has no backup yet. Its revisions were reserved in the source's store.
-            Server::ForSpec => reader(),
         };
         let origin = RestoreOrigin {
             backup: backup.id.clone(),
@@ -119,13 +114,26 @@ impl StepRunner<'_> {
         }
     }
 
-    /// Lets a rebuild continue above the restored etcd, even if that is lost with the status before its first backup.
-    /// A store that refuses this must not keep the cluster from coming back either.
-    async fn store_first_revision(&self, revision: Option<i64>) {
-        let (Some(sidecar), Some(revision)) = (&self.sidecar, revision) else { return };
-        if let Err(error) = sidecar.record_own_restore(revision).await {
+    /// Lets a rebuild continue above the restored etcd, even if the namespace is lost before that has a backup. A store
+    /// that refuses the record must not keep the cluster from coming back either.
+    async fn store_first_revision(&self, kind: RestoreKind<'_>) {
+        let restore = self.current.cluster.status.as_ref().and_then(|it| it.restore.as_ref());
+        let first = restore.and_then(|it| it.backup.as_ref()?.revision.checked_add(it.raised_by?));
+        // The revisions for `spec.restore` were reserved in the source's stores.
+        let Some(revision) = first.filter(|_| kind.server() != Server::ForSpec) else { return };
+        let recorded = match &self.sidecar {
+            Some(sidecar) => {
+                sidecar.record_own_restore(revision).await.map_err(|it| it.to_string())
+            }
+            None => Err("the backup sidecar is not running".to_owned()),
+        };
+        if let Err(error) = recorded {
             let name = &self.cluster.name.name;
-            tracing::warn!(name, %error, "a rebuild before the next backup may use the restored etcd's revisions again");
+            tracing::warn!(
+                name,
+                error,
+                "a rebuild before the next backup may use the restored etcd's revisions again"
+            );
         }
     }
 
@@ -145,6 +153,7 @@ impl StepRunner<'_> {
         restored.remarks.extend(self.corruption_warnings().await);
         restored.remarks.extend(self.frozen_for());
         let kind = RestoreKind::of(self.current);
+        self.store_first_revision(kind).await;
         let requested = spec::restore::requested(&self.current.cluster);
         let name = self.cluster.name.member(number);
         let pod = self.current.pods.get(&number);

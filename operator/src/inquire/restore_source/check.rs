@@ -15,7 +15,7 @@ use crate::error::SidecarError;
 use crate::inquire::restore_source::differences::Intent;
 use crate::inquire::restore_source::in_place::query;
 use crate::inquire::restore_source::selection::{self, SelectionError};
-use crate::inquire::restore_source::{differences, server, volume};
+use crate::inquire::restore_source::{differences, revisions, server, volume};
 use crate::observe::backups::archive::reference;
 use crate::record::restore::pinned;
 use crate::sidecar::client::SidecarClient;
@@ -163,7 +163,9 @@ pub async fn check(
     // `selected.highest_revision` covers all UIDs that have had the source's name. Later revisions in a change log are
     // covered by `REVISION_JUMP`, one billion, which the restore adds on top.
     let highest_revision = if external {
-        revision.max(selected.highest_revision)
+        let by = request.uid().unwrap_or_default();
+        let used = revisions::reserve(cluster, &server, stored, &by).await;
+        revision.max(selected.highest_revision).max(used.map_err(CheckError::Waiting)?)
     } else {
         cluster_backups.iter().map(|backup| backup.revision).fold(revision, i64::max)
     };

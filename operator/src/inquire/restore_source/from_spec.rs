@@ -9,10 +9,8 @@
 
 use std::sync::Arc;
 
-use api::init_protocol::restore_report::REVISION_JUMP;
-use api::names::labels::REHEARSAL;
 use api::resources::{PinnedBackup, status::LastRestoreStatus};
-use api::sidecar_protocol::{Purpose, StoredBackup};
+use api::sidecar_protocol::Purpose;
 use kube::ResourceExt;
 use planner::{BackupRef, RestoreSource};
 
@@ -24,7 +22,9 @@ use crate::inquire::restore_source::selection::DataToRestore;
 use crate::inquire::restore_source::server::client_for;
 use crate::inquire::restore_source::spec_query::{query, without_missing_parts};
 use crate::inquire::restore_source::volume::missing_volume_problem;
-use crate::inquire::restore_source::{consent, copy, differences, repeat, selection, start};
+use crate::inquire::restore_source::{
+    consent, copy, differences, repeat, revisions, selection, start,
+};
 use crate::observe::answers::SelectedBackup;
 use crate::observe::backups::archive::reference;
 use crate::observe::backups::start::StartCheck;
@@ -78,7 +78,11 @@ async fn select_and_pin(
     // restored. It is not pinned.
     let older_backup_id = selected.previous;
     pin.pinned(&backup.id, older_backup_id, clock::now());
-    let used = Box::pin(reserve_revisions(current, origin, &server, &selected.backup)).await?;
+    let uid = current.cluster.uid().unwrap_or_default();
+    // A repeat needs other revisions than the restore before it.
+    let by = origin.map_or_else(|| uid.clone(), |last| format!("{uid}-after-{}", last.revision));
+    let used = revisions::reserve(&current.cluster, &server, &selected.backup, &by);
+    let used = Box::pin(used).await.map_err(NoData::Waiting)?;
     let details = SelectedBackup {
         message: copy::message(current, &backup).unwrap_or(message),
         // The highest revision under the source cluster's name, not only in the selected backup. The restored cluster
@@ -89,28 +93,6 @@ async fn select_and_pin(
         revision: last_revision,
     };
     Ok((backup, details))
-}
-
-/// Returns the revision that earlier restores of the source's name may have reached, even without a backup. A rehearsal
-/// has no clients, and leaves nothing but pins in production's store.
-async fn reserve_revisions(
-    current: &ClusterState,
-    origin: Option<&LastRestoreStatus>,
-    server: &SidecarClient,
-    backup: &StoredBackup,
-) -> Result<i64, NoData> {
-    if current.cluster.labels().contains_key(REHEARSAL) {
-        return Ok(0);
-    }
-    let (id, uid) = (&backup.id, current.cluster.uid().unwrap_or_default());
-    // A repeat needs other revisions than the restore before it.
-    let by = origin.map_or_else(|| uid.clone(), |last| format!("{uid}-after-{}", last.revision));
-    match server.reserve_revisions(id, Some(&backup.cluster_uid), &by).await {
-        Ok(first) => Ok(first.saturating_sub_unsigned(REVISION_JUMP)),
-        Err(error) => Err(NoData::Waiting(format!(
-            "backup {id} was selected, but its restore cannot be recorded: {error}"
-        ))),
-    }
 }
 
 async fn connect(

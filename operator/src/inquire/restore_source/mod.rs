@@ -26,6 +26,7 @@ pub mod in_place;
 mod no_data;
 mod recorded;
 mod repeat;
+mod revisions;
 mod selection;
 pub mod server;
 mod spec_query;

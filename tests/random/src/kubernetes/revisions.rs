@@ -2,7 +2,7 @@
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `Watched` | A restored etcd continues above every earlier one that had the same data, even if that had no backup yet |
+//! | `Watched` | A restored etcd continues above every earlier state that descends from the restored data, even one without a backup |
 //!
 //! Nothing can know those revisions once a store has lost data or a volume was reverted, so the rule then ends.
 
