@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use api::names::{annotations::SOURCE_STOPPED, condition::STORAGE_READY};
 use api::resources::status::Phase;
 use serde_json::{Value, json};
-use tests::scenario::{Poll, Sandbox, TIMEOUT, until};
+use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, until};
 
 use self::site::{Site, has};
 use crate::data::lose;
@@ -130,7 +130,7 @@ async fn members_that_are_lost_before_the_first_backup_never_return_empty() -> R
 /// `suspend` keeps each restored etcd from getting its first backup.
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn a_rebuild_continues_above_restores_that_have_no_backup() -> Result<()> {
+async fn each_restore_continues_above_earlier_ones_that_have_no_backup() -> Result<()> {
     Sandbox::run("from-git-revisions", async |sandbox| {
         let site = Site::new(sandbox).await?;
         let suspended =
@@ -141,18 +141,32 @@ async fn a_rebuild_continues_above_restores_that_have_no_backup() -> Result<()> 
         cluster
             .change(json!({"backup": {"suspend": true, "changeLog": {"enabled": false}}}))
             .await?;
+        let source = cluster.uid.clone();
+        let mut revisions = Vec::new();
+        let mut write = async |cluster: &TestCluster, restore| {
+            has(cluster, &keys).await?;
+            revisions.push((restore, cluster.client().await?.put(b"lost", b"1").await?));
+            anyhow::Ok(())
+        };
         for restore in ["a recovery", "a repeat of the rebuild"] {
             lose(sandbox, &cluster, &cluster.ready(1).await?.pods).await?;
             cluster.until(restore, TIMEOUT, |status| status.recoveries > 0).await?;
-            has(&cluster, &keys).await?;
-            let seen = cluster.client().await?.put(b"lost", b"1").await?;
+            write(&cluster, restore).await?;
             site.lose(&cluster).await?;
             cluster = site.apply("kv", &suspended).await?;
-            sandbox.resolve(&cluster, "source-stopped").await?;
-            has(&cluster, &keys).await?;
-            let next = cluster.client().await?.put(b"lost", b"2").await?;
-            ensure!(next > seen + 500_000_000, "{restore} reached {seen}, and the rebuild {next}");
+            // The operator asks only within three minutes of the source's last write.
+            site.kubectl(&format!("annotate clusters.etcd/kv {SOURCE_STOPPED}={}", cluster.uid))
+                .await?;
+            write(&cluster, "a rebuild").await?;
         }
+        site.lose(&cluster).await?;
+        let empty = site.apply("kv", &[("restore", Value::Null)]).await?;
+        sandbox.resolve(&empty, "start-empty").await?;
+        empty.ready(1).await?;
+        sandbox.plugin(&["restore", "kv", "--uid", &source, "--yes"]).await?;
+        write(&empty, "a restore in place").await?;
+        let is_rising = revisions.is_sorted_by(|seen, next| next.1 > seen.1 + 500_000_000);
+        ensure!(is_rising, "revisions were used twice: {revisions:?}");
         Ok(())
     })
     .await
