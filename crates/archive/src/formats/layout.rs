@@ -253,7 +253,7 @@ pub struct Raised {
 }
 
 impl Raised {
-    /// The number of the restore with this name: the members' token, or one made from a Cluster's UID.
+    /// The number of the restore with this unique name, such as the members' token.
     pub fn number_of(name: &str) -> u64 {
         let digest = Digest::of(name.as_bytes());
         digest.as_bytes().first_chunk().copied().map_or_default(u64::from_be_bytes)
